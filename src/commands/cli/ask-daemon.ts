@@ -6,6 +6,7 @@ import { NotFoundError, UnavailableError } from "../../base/errors.ts";
 import { request } from "../../base/net/node-http.ts";
 import { WARNING_HEADER } from "../../shared/cluster/nodes/manager-warning.ts";
 import { UsageError } from "./usage-error.ts";
+import { warnOnce } from "./warn-once.ts";
 
 const TIMEOUT_MS = 10_000;
 
@@ -89,14 +90,6 @@ function ask(
     outgoing.once("error", (cause) => reject(noAnswer(socketPath, cause)));
     outgoing.end(json === undefined ? undefined : JSON.stringify(json));
   });
-}
-
-const printed = new Set<string>();
-
-export function warnOnce(warning: string | readonly string[] | undefined): void {
-  if (typeof warning !== "string" || printed.has(warning)) return;
-  printed.add(warning);
-  process.stderr.write(`weft: warning: ${warning}\n`);
 }
 
 /** The error of a failed connection to the daemon. */

@@ -1,13 +1,25 @@
 /** The interface of all commands. Help, man page and shell completion are made from it. */
 import type { OptionTable } from "./options/options.ts";
 
+export interface Action {
+  /** The options that have an effect. Any other flag gets a warning. */
+  readonly options: readonly string[];
+  /** Of the other flags, these end the command instead: with them, the user expects something else to happen. */
+  readonly refuses?: readonly string[];
+  /** Other operands that select the action. "" stands for none. */
+  readonly aliases?: readonly string[];
+}
+
 export interface Command {
   /** One line for the list of commands. */
   readonly summary: string;
   /** The operands in the usage line, as "[SERVICE]". */
   readonly operands?: string;
-  /** The words that shell completion offers for the first operand. */
-  readonly operandChoices?: readonly string[];
+  /**
+   * By what selects each: a first operand, a flag, or both, as in "copy", "--format json" and "copy --save". A flag has an
+   * effect only if all selected actions list it.
+   */
+  readonly actions?: Readonly<Record<string, Action>>;
   /** Paragraphs, each as one line. */
   readonly description: readonly string[];
   readonly options?: OptionTable;

@@ -56,7 +56,7 @@ const OPTIONS = {
 export const composeCommand: Command = {
   summary: "Convert Compose files to a stack file",
   operands: "convert",
-  operandChoices: ["convert"],
+  actions: { convert: { options: Object.keys(OPTIONS) } },
   description: [
     "Prints a stack file for 'docker stack deploy'. Keys that stacks lack, such as depends_on and devices, become Weft's labels. Standard error lists what could not be converted, and what to do about it.",
     "Docker Compose 2 or later reads the files, and finds them as 'docker compose up' does. The output contains the values of variables, passwords included. Needs no daemon.",

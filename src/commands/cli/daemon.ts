@@ -1,7 +1,9 @@
 /** `weft daemon` */
+
 import { installation } from "../../base/installation.ts";
 import { createLogger } from "../../base/logger.ts";
 import type { Command } from "./command.ts";
+import { allBut } from "./options/actions.ts";
 import { DEFAULT_CONFIG_FILE, EXECUTABLE } from "./options/common-options.ts";
 import { DAEMON_OPTIONS } from "./options/daemon-options.ts";
 
@@ -11,6 +13,7 @@ const FAULTY_NODE = /^(24\.2[01]|26\.[3-8])\./;
 
 export const daemonCommand: Command = {
   summary: "Run this host's daemon: Docker's API, and the mesh",
+  actions: { "--dns-listen none": { options: allBut(DAEMON_OPTIONS, "dns-zone") } },
   description: [
     "Serves Docker's Engine API with Weft's own swarm mode, and passes all other calls to the local Docker Engine. Starts its keeper if none runs. Needs root.",
     `A flag overrides its environment variable, which overrides the config file ${DEFAULT_CONFIG_FILE}.`,
@@ -33,6 +36,9 @@ export const daemonCommand: Command = {
     process.stderr.on("error", () => {});
     const { runDaemon } = await import("../../daemon/daemon.ts");
     const log = createLogger({ level: settings.logLevel });
+    if (settings.tls !== undefined && !settings.hosts.some((host) => host.startsWith("tcp://"))) {
+      log.warn("--tlscacert, --tlscert and --tlskey have no effect without a --host with tcp://");
+    }
     await runDaemon({ ...settings, executable: [EXECUTABLE], log });
     // All components have stopped. grpc-js cannot cancel a connection attempt, which lasts minutes if the host is lost.
     setTimeout(() => process.exit(), 0).unref();

@@ -13,7 +13,11 @@ const OPTIONS = {
 export const dockerSocketCommand: Command = {
   summary: "Choose which API answers at /var/run/docker.sock",
   operands: "[cluster|engine]",
-  operandChoices: ["cluster", "engine"],
+  actions: {
+    "": { options: ["config", "docker-host"] },
+    cluster: { options: ["config", "docker-host", "host"] },
+    engine: { options: ["config", "docker-host"] },
+  },
   description: [
     "After 'weft docker-socket cluster', the docker command and other programs reach the cluster without DOCKER_HOST. Weft passes everything that is not about the cluster on to the Docker Engine, which also answers at /var/run/docker-engine.sock.",
     "'weft docker-socket engine' undoes this. Both work at once, without a restart, and last. While Weft is stopped, the Docker Engine answers. Without an operand the command prints who answers now. Needs root.",

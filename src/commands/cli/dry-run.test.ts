@@ -1,4 +1,5 @@
 /** Every action of a command with `--dry-run` either refuses that flag, or only reads. */
+
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { once } from "node:events";
@@ -8,6 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { loadCommands } from "./commands.ts";
+import { actionWords } from "./options/actions.ts";
 
 const READING = [
   "rebalance",
@@ -74,9 +76,10 @@ for (const line of REFUSED) {
 test("each action of each command with --dry-run is tried", async () => {
   const actions = (await loadCommands())
     .filter(([, { options = {} }]) => "dry-run" in options)
-    .flatMap(
-      ([name, { operandChoices }]) => operandChoices?.map((action) => `${name} ${action}`) ?? name,
-    );
+    .flatMap(([name, command]) => {
+      const words = actionWords(command);
+      return words.length === 0 ? name : words.map((word) => `${name} ${word}`);
+    });
   const tried = [...READING, ...REFUSED].map((line) => /^\w+( [a-z]+)?/.exec(line)?.[0]);
   assert.deepEqual(new Set(actions), new Set(tried));
 });

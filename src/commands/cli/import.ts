@@ -54,7 +54,13 @@ const SOURCE =
 export const importCommand: Command = {
   summary: "Move a Docker Swarm to Weft: its services, then its hosts",
   operands: "copy SOURCE | host ADDRESS | start NAME...",
-  operandChoices: ["copy", "host", "start"],
+  actions: {
+    copy: { options: ["host", "dry-run", "only", "run", "save", "reader-image", "advertise-addr"] },
+    // It starts a task in the old Swarm, and writes a file.
+    "copy --save": { options: ["save", "reader-image"], refuses: ["dry-run"] },
+    host: { options: ["host", "token", "last", "docker-host", "data-dir"], refuses: ["dry-run"] },
+    start: { options: ["host", "from", "back", "ended"], refuses: ["dry-run"] },
+  },
   description: [
     "'weft import copy SOURCE', on a manager of Weft's, copies networks, configs, secrets and services. The services are held: they have no tasks until they are started. Whatever is there already is left, and named if it differs, so a copy can be repeated.",
     "'weft import host ADDRESS --token TOKEN', on a host of the old Swarm, checks the host, waits until it is drained, leaves the Swarm and joins Weft's manager at ADDRESS. The node keeps its labels.",
@@ -78,7 +84,6 @@ export const importCommand: Command = {
     const options = readOptions(OPTIONS, { words: flags, env: process.env });
     const [action, ...names] = operands;
     const [first] = names;
-    if (options["dry-run"]) checkDryRun(action, options);
     const abort = new AbortController();
     for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
       process.once(signal, () => abort.abort(new Error("interrupted")));
@@ -121,15 +126,6 @@ export const importCommand: Command = {
     throw new UsageError("expected 'copy SOURCE', 'host ADDRESS' or 'start NAME...'");
   },
 };
-
-/** Only a copy has a plan to print. `--save` starts a task in the old Swarm, and writes a file. */
-function checkDryRun(action: string | undefined, { save }: ImportOptions): void {
-  if (action === "copy" && save === undefined) return;
-  const step = action === "copy" ? "--save" : "this step";
-  throw new UsageError(
-    `${step} has no dry run, so nothing was done. 'weft import copy SOURCE --dry-run' prints the plan of the whole import`,
-  );
-}
 
 function keptRunning(): Disposable {
   const timer = setInterval(() => {}, 60_000);

@@ -1,4 +1,5 @@
 /** The entry point of `bin/weft`: runs the named command and turns its errors into one line and an exit status. */
+
 import { AssertionFault } from "../../base/assert.ts";
 import { explainedFailure, fileFailure } from "../../base/disk/files.ts";
 import { messageOf } from "../../base/errors.ts";
@@ -7,8 +8,10 @@ import type { Command } from "./command.ts";
 import { COMMANDS, loadCommands } from "./commands.ts";
 import { commandHelp, overviewHelp } from "./help/help.ts";
 import { unknownCommand } from "./help/unknown-command.ts";
+import { actionWords, unusedFlagWarnings } from "./options/actions.ts";
 import { splitWords } from "./options/options.ts";
 import { UsageError } from "./usage-error.ts";
+import { warnOnce } from "./warn-once.ts";
 
 process.stdout.on("error", (error: NodeJS.ErrnoException) => {
   // A reader such as `head` closes the pipe when it has enough. That is a normal end.
@@ -47,6 +50,7 @@ async function runCommand(name: string, words: readonly string[]): Promise<numbe
   }
   try {
     refuseMistypedOperand(name, command, words);
+    for (const warning of unusedFlagWarnings(name, command, words)) warnOnce(warning);
     return await command.run(words, loadCommands);
   } catch (error) {
     if (error instanceof AssertionFault) throw error;
@@ -58,10 +62,12 @@ async function runCommand(name: string, words: readonly string[]): Promise<numbe
 
 /** Each command refuses other wrong operands itself. */
 function refuseMistypedOperand(name: string, command: Command, words: readonly string[]): void {
-  const { options = {}, operandChoices: choices } = command;
-  if (choices === undefined) return;
+  const { options = {}, actions = {} } = command;
+  const choices = actionWords(command);
+  if (choices.length === 0) return;
   // Later options may belong to a command of Docker's, as in 'weft secret ls -q'.
   const [word = ""] = words[0]?.startsWith("-") ? splitWords(options, words).operands : words;
+  if (Object.values(actions).some(({ aliases }) => aliases?.includes(word))) return;
   const meant = closest(word, choices) ?? word;
   if (meant === word) return;
   throw new UsageError(`unknown argument '${word}'. Did you mean 'weft ${name} ${meant}'?`);

@@ -23,7 +23,7 @@ export function setPayloadCommand(kind: PayloadKind): Command {
   return {
     summary: `Create or change a ${kind}, and update the services that use it`,
     operands: "set NAME FILE|-",
-    operandChoices: ["set"],
+    actions: { set: { options: ["host"] } },
     description: [
       `Stores the file, or with - the standard input, as the ${kind} NAME. An existing ${kind} keeps its labels and its template driver. Works on managers.`,
       "Every service that has other content gets an ordinary update, which 'docker service rollback' undoes. The command does not wait for the updates.",

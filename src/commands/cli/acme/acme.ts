@@ -5,6 +5,7 @@ import type { AcmeAnswer, AcmeEnabledAnswer } from "../../../daemon/api/weft/htt
 import { certificatesIn } from "../../../shared/certificates/pem.ts";
 import { askDaemon } from "../ask-daemon.ts";
 import type { Command } from "../command.ts";
+import { allBut } from "../options/actions.ts";
 import {
   choiceOf,
   MANAGER_HOST_OPTION,
@@ -75,16 +76,26 @@ type Options = OptionValues<typeof OPTIONS>;
 
 const ACTIONS = { status, enable, disable, retry, dns };
 const ACTION_NAMES = [...Object.keys(ACTIONS), "renew"];
-const OWN_OPTIONS: Readonly<Record<string, readonly (keyof Options)[]>> = {
-  enable: ["email", "agree", "directory", "ca", "eab-kid", "eab-hmac-key"],
-  renew: ["all", "revoke"],
-  dns: ["provider", "secret", "resolver", "skip-propagation-check", "remove"],
-};
+const refuses = allBut(OPTIONS, "format");
 
 export const acmeCommand: Command = {
   summary: "Order certificates for services' host names, and show their state",
   operands: "[status|enable|disable|retry|renew NAME...|dns ZONE...]",
-  operandChoices: ACTION_NAMES,
+  actions: {
+    status: { options: ["host", "format"], refuses, aliases: [""] },
+    enable: {
+      options: ["host", "email", "agree", "directory", "ca", "eab-kid", "eab-hmac-key"],
+      refuses,
+    },
+    disable: { options: ["host"], refuses },
+    retry: { options: ["host"], refuses },
+    renew: { options: ["host", "all", "revoke"], refuses },
+    dns: {
+      options: ["host", "provider", "secret", "resolver", "skip-propagation-check", "remove"],
+      refuses,
+    },
+    "dns --remove": { options: ["host", "remove"] },
+  },
   description: [
     "'enable' makes an account with an ACME issuer. The leader then orders and renews a certificate for each name in weft.http.host. Weft contacts no issuer before. Works on managers.",
     "'status' lists all names with their certificates. 'retry' repeats failed orders at once, unless the issuer has asked for a pause.",
@@ -107,21 +118,12 @@ export const acmeCommand: Command = {
       throw new UsageError(`expected one of ${ACTION_NAMES.join(", ")}`);
     if (names.length > 0 && action !== "renew" && action !== "dns")
       throw new UsageError(`'weft acme ${action}' takes no names`);
-    refuseOtherFlags(action, flags);
     if (action === "renew") return await renew(options, names);
     const lines = await ACTIONS[action as keyof typeof ACTIONS](options, names);
     process.stdout.write(`${lines.join("\n")}\n`);
     return 0;
   },
 };
-
-function refuseOtherFlags(action: string, flags: readonly string[]): void {
-  for (const [owner, names] of Object.entries(OWN_OPTIONS)) {
-    const name = names.find((each) => flags.some((flag) => flag.split("=")[0] === `--${each}`));
-    if (owner !== action && name !== undefined)
-      throw new UsageError(`--${name} belongs to 'weft acme ${owner}'`);
-  }
-}
 
 async function status({ host, format }: Options): Promise<readonly string[]> {
   const isJson = choiceOf("format", TABLE_FORMATS, format) === "json";

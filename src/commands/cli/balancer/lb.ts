@@ -4,6 +4,7 @@ import { defined } from "../../../base/data/defined.ts";
 import { isDomainName, parseListener } from "../../../node/keeper/dns/name-sets.ts";
 import { askDaemon } from "../ask-daemon.ts";
 import type { Command } from "../command.ts";
+import { allBut, unusedFlagWarnings } from "../options/actions.ts";
 import {
   choiceOf,
   MANAGER_HOST_OPTION,
@@ -12,6 +13,7 @@ import {
 } from "../options/common-options.ts";
 import { type OptionTable, readOptions, splitWords } from "../options/options.ts";
 import { UsageError } from "../usage-error.ts";
+import { warnOnce } from "../warn-once.ts";
 import { haproxyConfiguration } from "./lb-haproxy.ts";
 import { nginxConfiguration } from "./lb-nginx.ts";
 import {
@@ -64,7 +66,11 @@ const BALANCERS: Readonly<Record<string, (plan: BalancerPlan) => string>> = {
 export const lbCommand: Command = {
   summary: "Print a load balancer's configuration for a service",
   operands: "haproxy|nginx SERVICE",
-  operandChoices: Object.keys(BALANCERS),
+  actions: {
+    haproxy: { options: Object.keys(OPTIONS) },
+    nginx: { options: allBut(OPTIONS, "slots") },
+    "--way mesh": { options: allBut(OPTIONS, "dns", "zone", "slots") },
+  },
   description: [
     "Prints a complete configuration file for HAProxy or nginx. The balancer may run outside of the cluster or on a node.",
     "With --way mesh the balancer sends connections to all nodes, and the file stays valid when tasks move. With --way names it finds the tasks by DNS and connects to them directly, which needs ports published in host mode. Works on managers.",
@@ -97,6 +103,9 @@ export const lbCommand: Command = {
       askDaemon(host, "/nodes"),
     ]);
     const plan = balancerPlan(found as ServiceAnswer, nodes as NodeAnswer[], wanted);
+    // Without --way, only the service's ports tell which options apply.
+    for (const warning of unusedFlagWarnings("lb", lbCommand, ["--way", plan.way, ...words]))
+      warnOnce(warning);
     const text = write(plan);
     const answer = { ...plan, configuration: text };
     process.stdout.write(format === "json" ? `${JSON.stringify(answer, undefined, 2)}\n` : text);

@@ -1,19 +1,23 @@
 /** The completion script for bash. Pure. */
 import type { NamedCommand } from "../command.ts";
+import { actionWords } from "../options/actions.ts";
+import { DAEMON_HOST_OPTION } from "../options/common-options.ts";
 import { choicesOf, namesFile, type OptionSpec } from "../options/options.ts";
+import { LIST_SERVICES, operandKind } from "./operand-names.ts";
 
 export function bashCompletion(commands: readonly NamedCommand[]): string {
   const names = [...commands.map(([name]) => name), "help"].join(" ");
   const values = commands.flatMap(([name, { options = {} }]) =>
-    Object.entries(options).flatMap(([option, spec]) => valueCase(`${name} --${option}`, spec)),
+    Object.entries(options).flatMap(([option, spec]) => valueCase(name, option, spec)),
   );
-  const words = commands.map(([name, { options = {}, operandChoices = [] }]) => {
-    const flags = [...Object.keys(options), "help"].map((option) => `--${option}`);
-    return `    "${name} "*) words="${[...operandChoices, ...flags].join(" ")}" ;;`;
+  const words = commands.map(([name, command]) => {
+    const flags = [...Object.keys(command.options ?? {}), "help"].map((option) => `--${option}`);
+    const actions = actionWords(command).join(" ");
+    return `    "${name} "*) words="${flags.join(" ")}" actions="${actions}" kind=${operandKind(command) ?? ""} ;;`;
   });
   return `# bash completion for weft, printed by 'weft completion bash'
 _weft() {
-  local word=\${COMP_WORDS[COMP_CWORD]} words=
+  local word=\${COMP_WORDS[COMP_CWORD]} words= actions= kind= earlier
   if [ "$COMP_CWORD" = 1 ]; then
     words="${names}"
   else
@@ -22,6 +26,18 @@ ${[...values, ...words].join("\n")}
     "help "*) words="${names}" ;;
     esac
   fi
+  for earlier in "\${COMP_WORDS[@]:0:COMP_CWORD}"; do
+    [[ " $actions " == *" $earlier "* ]] && actions=
+  done
+  if [[ $word == -* || $actions ]]; then
+    words="$actions $words"
+  elif [[ $kind == service ]]; then
+    words=$(docker -H "\${WEFT_HOST:-${DAEMON_HOST_OPTION.default}}" ${LIST_SERVICES})
+  elif [[ $kind == file ]]; then
+    compopt -o filenames
+    mapfile -t COMPREPLY < <(compgen -f -- "$word")
+    return
+  fi
   mapfile -t COMPREPLY < <(compgen -W "$words" -- "$word")
 }
 complete -F _weft weft
@@ -29,11 +45,9 @@ complete -F _weft weft
 }
 
 /** Completes the value of an option: files, its choices, or nothing. */
-function valueCase(pattern: string, spec: OptionSpec): readonly string[] {
+function valueCase(name: string, option: string, spec: OptionSpec): readonly string[] {
   if (spec.kind === "boolean") return [];
-  if (namesFile(spec)) {
-    const files = 'mapfile -t COMPREPLY < <(compgen -f -- "$word")';
-    return [`    "${pattern}") compopt -o filenames; ${files}; return ;;`];
-  }
-  return [`    "${pattern}") words="${choicesOf(spec).join(" ")}" ;;`];
+  const short = spec.short === undefined ? "" : ` | "${name} -${spec.short}"`;
+  const offer = namesFile(spec) ? "kind=file" : `words="${choicesOf(spec).join(" ")}"`;
+  return [`    "${name} --${option}"${short}) ${offer} ;;`];
 }

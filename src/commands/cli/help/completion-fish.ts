@@ -1,13 +1,21 @@
 /** The completion script for fish. Pure. */
+
 import type { NamedCommand } from "../command.ts";
+import { actionWords } from "../options/actions.ts";
+import { DAEMON_HOST_OPTION } from "../options/common-options.ts";
 import { choicesOf, namesFile, type OptionSpec } from "../options/options.ts";
+import { LIST_SERVICES, operandKind } from "./operand-names.ts";
 
 export function fishCompletion(commands: readonly NamedCommand[]): string {
-  const lines = commands.flatMap(([name, { summary, options = {}, operandChoices = [] }]) => {
+  const lines = commands.flatMap(([name, command]) => {
+    const { summary, options = {} } = command;
+    const actions = actionWords(command);
     const seen = `complete -c weft -n '__fish_seen_subcommand_from ${name}'`;
     return [
       `complete -c weft -n __fish_use_subcommand -a ${name} -d ${quoted(summary)}`,
-      ...(operandChoices.length === 0 ? [] : [`${seen} -a '${operandChoices.join(" ")}'`]),
+      ...(actions.length === 0 ? [] : [`${seen} -a '${actions.join(" ")}'`]),
+      ...(operandKind(command) === "service" ? [`${seen} -f -a '(__weft_services)'`] : []),
+      ...(operandKind(command) === "file" ? [`${seen} -F`] : []),
       ...Object.entries(options).map(
         ([option, spec]) => `${seen} -l ${option}${valueFlags(spec)} -d ${quoted(spec.help)}`,
       ),
@@ -15,6 +23,10 @@ export function fishCompletion(commands: readonly NamedCommand[]): string {
   });
   const names = commands.map(([name]) => name).join(" ");
   return `# fish completion for weft, printed by 'weft completion fish'
+function __weft_services
+  set -l hosts $WEFT_HOST ${DAEMON_HOST_OPTION.default}
+  type -q docker; and docker -H $hosts[1] ${LIST_SERVICES}
+end
 complete -c weft -f -l help -d 'Show the help text'
 complete -c weft -n __fish_use_subcommand -a help -d 'Describe a command'
 complete -c weft -n '__fish_seen_subcommand_from help' -a '${names}'

@@ -1,17 +1,29 @@
 /** The completion script for zsh. Pure. */
+
 import type { NamedCommand } from "../command.ts";
+import { actionWords } from "../options/actions.ts";
+import { DAEMON_HOST_OPTION } from "../options/common-options.ts";
 import { choicesOf, namesFile, type OptionSpec } from "../options/options.ts";
+import { LIST_SERVICES, operandKind } from "./operand-names.ts";
 
 export function zshCompletion(commands: readonly NamedCommand[]): string {
   const names = commands.map(([name, { summary }]) => quoted(`${name}:${summary}`));
-  const cases = commands.map(([name, { options = {}, operandChoices = [] }]) => {
-    const operands = operandChoices.length === 0 ? [] : [`1:operand:(${operandChoices.join(" ")})`];
+  const cases = commands.map(([name, command]) => {
+    const { options = {} } = command;
+    const actions = actionWords(command);
+    const operands = actions.length === 0 ? [] : [`1:operand:(${actions.join(" ")})`];
+    const kind = operandKind(command);
+    const further =
+      kind === undefined ? [] : [`*:${kind}:${kind === "file" ? "_files" : "_weft_services"}`];
     const flags = Object.entries(options).map(([option, spec]) => optionArgument(option, spec));
-    const all = ["--help[show the help text]", ...operands, ...flags].map(quoted);
+    const all = ["--help[show the help text]", ...operands, ...further, ...flags].map(quoted);
     return `    ${name}) _arguments ${all.join(" \\\n      ")} ;;`;
   });
   return `#compdef weft
 # zsh completion for weft, printed by 'weft completion zsh'
+_weft_services() {
+  compadd -- $(docker -H "\${WEFT_HOST:-${DAEMON_HOST_OPTION.default}}" ${LIST_SERVICES})
+}
 _weft() {
   local -a commands=(
     ${[...names, quoted("help:Describe a command")].join("\n    ")}

@@ -13,6 +13,9 @@ function runShell(argv: readonly [string, ...string[]], input = ""): string | un
   return error === undefined ? stdout + stderr : undefined;
 }
 
+/** In place of Docker's CLI. */
+const SERVICES = "echo db; echo web";
+
 const CASES: readonly (readonly [words: readonly string[], offered: readonly string[]])[] = [
   [["weft", "mes"], ["mesh"]],
   [["weft", "mesh", "--for"], ["--format"]],
@@ -24,13 +27,17 @@ const CASES: readonly (readonly [words: readonly string[], offered: readonly str
   [["weft", "lb", "h"], ["haproxy"]],
   [["weft", "help", "tr"], ["trace"]],
   [["weft", "daemon", "--data-dir", "/et"], ["/etc"]],
+  [["weft", "backup", "/et"], ["/etc"]],
+  [["weft", "secret", "set", "key", "/et"], ["/etc"]],
+  [["weft", "why", "we"], ["web"]],
+  [["weft", "lb", "nginx", "d"], ["db"]],
 ];
 
 test("bash completes commands, options and values", async () => {
   const script = COMPLETIONS.bash(await loadCommands());
   for (const [words, offered] of CASES) {
     const list = words.map((word) => `'${word}'`).join(" ");
-    const call = `COMP_WORDS=(${list}); COMP_CWORD=${words.length - 1}; _weft 2>/dev/null; printf '%s\\n' "\${COMPREPLY[@]}"`;
+    const call = `docker() { ${SERVICES}; }; COMP_WORDS=(${list}); COMP_CWORD=${words.length - 1}; _weft 2>/dev/null; printf '%s\\n' "\${COMPREPLY[@]}"`;
     const printed = runShell(["bash", "--norc"], `${script}\n${call}\n`);
     assert.deepEqual(printed?.trim().split("\n"), offered, words.join(" "));
   }
@@ -39,7 +46,7 @@ test("bash completes commands, options and values", async () => {
 test("fish completes commands, options and values", async (context) => {
   const script = COMPLETIONS.fish(await loadCommands());
   for (const [words, offered] of CASES) {
-    const call = `complete --do-complete='${words.join(" ")}'`;
+    const call = `function docker; ${SERVICES}; end; complete --do-complete='${words.join(" ")}'`;
     const printed = runShell(["fish", "--no-config", "-c", `${script}\n${call}`]);
     if (printed === undefined) return context.skip("fish is not installed");
     const names = printed

@@ -14,9 +14,9 @@ export const COMPLETIONS = {
 export const completionCommand: Command = {
   summary: "Print a completion script for bash, zsh or fish",
   operands: "bash|zsh|fish",
-  operandChoices: Object.keys(COMPLETIONS),
+  actions: { bash: { options: [] }, zsh: { options: [] }, fish: { options: [] } },
   description: [
-    "Prints a script that completes commands and options. Packages install it already.",
+    "Prints a script that completes commands, options, files and services' names. Packages install it already.",
   ],
   examples: [
     "source <(weft completion bash)",

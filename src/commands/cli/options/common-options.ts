@@ -36,6 +36,7 @@ export const TABLE_FORMATS = ["table", "json"] as const;
 export const TABLE_FORMAT_OPTION = {
   kind: "string",
   value: TABLE_FORMATS.join("|"),
+  synonyms: new Map([["text", "table"]]),
   default: "table",
   help: "output format",
 } as const satisfies OptionSpec;
@@ -44,6 +45,7 @@ export const TEXT_FORMATS = ["text", "json"] as const;
 export const TEXT_FORMAT_OPTION = {
   kind: "string",
   value: TEXT_FORMATS.join("|"),
+  synonyms: new Map([["table", "text"]]),
   default: "text",
   help: "output format",
 } as const satisfies OptionSpec;

@@ -19,6 +19,8 @@ export interface OptionSpec {
   readonly help: string;
   /** The value in help texts: a placeholder such as DIR, or the allowed values such as "table|json". */
   readonly value?: string;
+  /** Further accepted values, each with the one that it stands for. */
+  readonly synonyms?: ReadonlyMap<unknown, string>;
   readonly default?: string | readonly string[] | boolean;
 }
 export type OptionTable = Readonly<Record<string, OptionSpec>>;
@@ -52,6 +54,7 @@ export function readOptions<const T extends OptionTable>(
   for (const [name, spec] of Object.entries(table)) {
     const fromEnv = variableOf(spec, sources);
     values[name] =
+      spec.synonyms?.get(flags[name]) ??
       flags[name] ??
       (fromEnv === undefined ? undefined : fromText(spec, fromEnv, spec.env ?? name)) ??
       file[name] ??
@@ -136,7 +139,8 @@ function parseArgsOptions(table: OptionTable) {
   );
 }
 
-function parseFlags(table: OptionTable, words: readonly string[]): Values {
+/** Only the options that the words name. */
+export function parseFlags(table: OptionTable, words: readonly string[]): Values {
   tokensOf(table, words);
   const options = parseArgsOptions(table);
   try {

@@ -1,9 +1,11 @@
 /** `weft rebalance` */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import { messageOf, NotFoundError, UnavailableError } from "../../../base/errors.ts";
 import type { RebalanceAnswer } from "../../../daemon/api/weft/services/rebalance-answer.ts";
 import { askDaemon } from "../ask-daemon.ts";
 import type { Command } from "../command.ts";
+import { allBut } from "../options/actions.ts";
 import {
   choiceOf,
   MANAGER_HOST_OPTION,
@@ -38,6 +40,7 @@ const PLAN_MS_MAX = 60_000;
 export const rebalanceCommand: Command = {
   summary: "Spread running tasks over the nodes again",
   operands: "[SERVICE]",
+  actions: { "--dry-run": { options: allBut(OPTIONS, "detach") } },
   description: [
     "Moves tasks from fuller nodes to emptier ones, as after a node has returned or joined. One task moves at a time, and it stops only after its successor has worked for a while. Without a service's name or ID, all replicated services take part. Works on every manager.",
     "Tasks that must not run twice stay, such as those with a writable mount or a host-mode port. The managers make the moves, so Ctrl-C only ends the wait. If a rebalancing is in progress, the command waits for it first.",

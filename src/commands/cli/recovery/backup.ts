@@ -1,11 +1,13 @@
 /** `weft backup` */
-import { mkdtempSync, rmSync } from "node:fs";
+
+import { createWriteStream, fstatSync, mkdtempSync, rmSync } from "node:fs";
 import type { IncomingMessage } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { recordOf } from "../../../base/data/decode.ts";
+import { fileFailure } from "../../../base/disk/files.ts";
 import { writeUserFile } from "../../../base/disk/user-files.ts";
-import { UnavailableError } from "../../../base/errors.ts";
+import { UnavailableError, WeftError } from "../../../base/errors.ts";
 import { request } from "../../../base/net/node-http.ts";
 import { noAnswer } from "../ask-daemon.ts";
 import type { Command } from "../command.ts";
@@ -26,14 +28,17 @@ const OPTIONS = {
 
 export const backupCommand: Command = {
   summary: "Write a backup of the cluster to a file, or verify one",
-  operands: "FILE",
+  operands: "FILE|-",
+  actions: { "--check": { options: ["check"] } },
   description: [
     "Runs on a manager, while the cluster is at work. The file has all services, networks, configs and secrets, and the cluster's CA key: keep it as safe as the manager itself. Volumes are not in it.",
     "Most managers have to confirm that this one has all changes. An earlier FILE stays until the new one is complete.",
+    "With - it writes to standard output, unless that is a terminal. Only the exit status tells whether that output is complete.",
     "'weft restore FILE' continues the cluster on a host.",
   ],
   options: OPTIONS,
   exitStatuses: { 0: "the backup is complete", 1: "there is no new backup, or FILE is damaged" },
+  examples: ["weft backup cluster.tar", "(umask 077; ssh root@n1 weft backup - > cluster.tar)"],
   async run(words) {
     const { operands, flags } = splitWords(OPTIONS, words);
     const options = readHostOptions(OPTIONS, flags);
@@ -43,11 +48,40 @@ export const backupCommand: Command = {
     const socket = options.host.find((host) => host.startsWith("unix://"));
     if (socket === undefined) throw new UsageError("--host names no unix socket");
     const socketPath = socket.slice("unix://".length);
-    await writeUserFile(file, () => download(socketPath, options["allow-outdated"]));
+    const archive = () => download(socketPath, options["allow-outdated"]);
+    if (file === "-") return await print(archive());
+    await writeUserFile(file, archive);
     process.stdout.write(`the cluster is in ${file}\n`);
     return 0;
   },
 };
+
+async function print(archive: AsyncIterable<Uint8Array>): Promise<number> {
+  const { stdout } = process;
+  if (stdout.isTTY) {
+    throw new UsageError(
+      "standard output is a terminal, and the backup has the cluster's secrets: redirect it, or name a file",
+    );
+  }
+  // For other commands, a reader that leaves early is a normal end.
+  stdout.removeAllListeners("error");
+  // `process.stdout` does not notice that a full disk has taken only part of a write.
+  const output: NodeJS.WritableStream = fstatSync(stdout.fd).isFile()
+    ? createWriteStream("", { fd: stdout.fd })
+    : stdout;
+  output.on("error", () => {});
+  try {
+    // `pipeline` does not wait for the last write to standard output.
+    for await (const chunk of archive) {
+      await new Promise<void>((resolve, reject) => {
+        output.write(chunk, (error) => (error ? reject(error) : resolve()));
+      });
+    }
+  } catch (error) {
+    throw error instanceof WeftError ? error : fileFailure("write", "the output", error);
+  }
+  return 0;
+}
 
 async function check(file: string): Promise<number> {
   const { unpackChecked } = await import("../../../daemon/recovery/backup-check.ts");

@@ -1,7 +1,9 @@
 /** Asks for `/weft/mesh` or `/weft/trace`, which only this node's kernel can answer while no manager does. */
+
 import { messageOf, NotFoundError } from "../../../base/errors.ts";
-import { askDaemon, warnOnce } from "../ask-daemon.ts";
+import { askDaemon } from "../ask-daemon.ts";
 import { UsageError } from "../usage-error.ts";
+import { warnOnce } from "../warn-once.ts";
 
 export async function askKernels(
   host: string,

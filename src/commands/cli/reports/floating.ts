@@ -23,7 +23,10 @@ const OPTIONS = {
 export const floatingCommand: Command = {
   summary: "List the floating addresses with their holders, or move one",
   operands: "[ls | move ADDRESS NODE]",
-  operandChoices: ["ls", "move"],
+  actions: {
+    ls: { options: ["host", "format"], aliases: ["", "list"] },
+    move: { options: ["host", "format"] },
+  },
   description: [
     "Lists the addresses of the label weft.publish.floating, each with the node that holds it and the nodes that would take it over. Works on every member, also without a manager.",
     "'weft floating move ADDRESS NODE' passes an address to another node with its connections, and waits until that node holds it.",

@@ -15,12 +15,14 @@ const OPTIONS = {
   format: TABLE_FORMAT_OPTION,
 } as const satisfies OptionTable;
 
+const SPELLINGS = ["rotate-key", "rotate-keys"];
+
 export interface KeyReport<Answer> extends Pick<Command, "summary" | "description" | "examples"> {
   /** The API's path of the report. The one that replaces the keys is below it. */
   readonly path: string;
   /** The operand that replaces the keys. */
   readonly rotate: "rotate-key" | "rotate-keys";
-  /** Printed after that. */
+  /** Printed after that. The JSON is the report. */
   readonly rotated: string;
   /** The report as a table. */
   readonly describe: (answer: Answer) => readonly string[];
@@ -31,17 +33,17 @@ export function keyReportCommand<Answer>(report: KeyReport<Answer>): Command {
   return {
     ...texts,
     operands: `[${rotate}]`,
-    operandChoices: [rotate],
+    actions: { [rotate]: { options: ["host", "format"], aliases: SPELLINGS } },
     options: OPTIONS,
     async run(words) {
       const { operands, flags } = splitWords(OPTIONS, words);
       const options = readOptions(OPTIONS, { words: flags, env: process.env });
       const format = choiceOf("format", TABLE_FORMATS, options.format);
       const [action, ...more] = operands;
-      if (more.length > 0 || (action !== undefined && action !== rotate))
+      if (more.length > 0 || (action !== undefined && !SPELLINGS.includes(action)))
         throw new UsageError(`unknown action '${operands.join(" ")}'; the only one is ${rotate}`);
-      if (action === rotate) {
-        await askDaemon(options.host, `${path}/${rotate}`, "POST");
+      if (action !== undefined) await askDaemon(options.host, `${path}/${rotate}`, "POST");
+      if (action !== undefined && format === "table") {
         process.stdout.write(`${rotated}\n`);
         return 0;
       }

@@ -1,7 +1,9 @@
 /** `weft stats` */
+
 import type { StatsAnswer } from "../../../daemon/api/weft/reports/stats-answer.ts";
 import { askDaemon } from "../ask-daemon.ts";
 import type { Command } from "../command.ts";
+import { allBut } from "../options/actions.ts";
 import {
   choiceOf,
   DAEMON_HOST_OPTION,
@@ -25,6 +27,7 @@ const OPTIONS = {
 export const statsCommand: Command = {
   summary: "Show the CPU, memory and restarts of services, tasks or nodes",
   operands: "[SERVICE]",
+  actions: { "--format json": { options: allBut(OPTIONS, "by") } },
   description: [
     "Asks every node to measure its running tasks for half a second. As in docker stats, 100% is one core, and memory is without the inactive page cache. A node's figures are those of its tasks. Works on every member.",
     "With a service's name or ID it counts only the tasks of that service. The JSON has services, tasks and nodes.",

@@ -1,4 +1,5 @@
 /** `weft trace` */
+
 import { isIP } from "node:net";
 import { defined } from "../../../base/data/defined.ts";
 import { NotFoundError } from "../../../base/errors.ts";
@@ -6,6 +7,7 @@ import type { ServiceTraceAnswer, TraceAnswer } from "../../../daemon/api/weft/t
 import { PORT_PROTOCOLS } from "../../../shared/cluster/objects/ports.ts";
 import { askDaemon } from "../ask-daemon.ts";
 import type { Command } from "../command.ts";
+import { allBut } from "../options/actions.ts";
 import {
   choiceOf,
   DAEMON_HOST_OPTION,
@@ -41,6 +43,7 @@ const NOT_ALL_SERVED = 1;
 export const traceCommand: Command = {
   summary: "Show hop by hop what happens to a packet, and why",
   operands: "[CLIENT] SERVICE[:PORT]|NODE:PORT",
+  actions: { "--format json": { options: allBut(OPTIONS, "verbose") } },
   description: [
     "Follows the first packet of a new connection through the rules that the nodes' kernels have at this moment. Shows the service, every endpoint that may get the connection and how likely that is, the nodes on the way, the client address that the task sees, and the way back; or why the packet is refused. Where a kernel's rules differ from what they should be, both are shown. What is wrong with the service follows.",
     "With a service's name or ID it traces each published port, entering at this node. A port in host mode is traced at the node of a task. While no manager answers, it shows only this node's kernel.",

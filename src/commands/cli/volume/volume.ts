@@ -34,10 +34,18 @@ const OPTIONS = {
   force: { kind: "boolean", help: "return: accept the stale copy that a move has left" },
 } as const satisfies OptionTable;
 
+const refuses = ["from", "image", "force"];
+
 export const volumeCommand: Command = {
   summary: "List the local volumes of all nodes, or move them",
   operands: "[ls | policy [stay|leave] | (move|return|forget) VOLUME NODE]",
-  operandChoices: ["ls", "policy", "move", "return", "forget"],
+  actions: {
+    ls: { options: ["host", "format"], refuses, aliases: ["", "list"] },
+    policy: { options: ["host", "format"], refuses },
+    move: { options: ["host", "from", "image"], refuses },
+    return: { options: ["host", "format", "force"], refuses },
+    forget: { options: ["host", "format"], refuses },
+  },
   description: [
     "Lists each node's named local volumes, with the tasks that use them and the replicas that have their data there. Run it on a manager.",
     "'weft volume policy stay' lets tasks wait for the node with their data. With 'leave' they start elsewhere without it, as in Docker Swarm. A service's own labels win. Without a value, the command shows the policy.",
@@ -59,10 +67,6 @@ export const volumeCommand: Command = {
     const options = readOptions(OPTIONS, { words: flags, env: process.env });
     const format = choiceOf("format", TABLE_FORMATS, options.format);
     const [verb = "ls", ...rest] = operands;
-    if (verb !== "move" && (options.from ?? options.image) !== undefined)
-      throw new UsageError("only 'move' takes --from and --image");
-    if (verb !== "return" && options.force) throw new UsageError("only 'return' takes --force");
-    if (verb === "move" && format === "json") throw new UsageError("'move' prints no JSON");
     if (verb === "move") return await runMove(rest, options);
     const print = <T>(answer: T, describe: (answer: T) => readonly string[]) => {
       const text =
