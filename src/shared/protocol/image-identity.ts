@@ -8,6 +8,36 @@ export function identityOf(image: DockerImage): PinnedImage {
 }
 
 /**
+ * Whether a loaded image is the pinned one. Engines before 25 leave the start interval of a health check out of their
+ * description. So the pin may lack it, or this description. `startInterval` is that of the image's own configuration.
+ */
+export function isPinned(
+  image: DockerImage,
+  pin: PinnedImage,
+  startInterval: number | undefined,
+): boolean {
+  if (image.Id === pin.id) return true;
+  const { Config } = image;
+  return [Config.Healthcheck.StartInterval ?? startInterval, undefined].some((StartInterval) => {
+    const Healthcheck = { ...Config.Healthcheck, StartInterval };
+    return contentOf({ ...image, Config: { ...Config, Healthcheck } }) === pin.content;
+  });
+}
+
+/** Whether the Engine knows that the image is in a registry. With containerd's store, Engines before 29.2 never do. */
+export function isFromRegistry(image: DockerImage): boolean {
+  return hasRegistryDigest(image) || image.Identity.Pull.length > 0;
+}
+
+/** Whether the classic store has the image from a registry. containerd's store lists each image's own ID as its digest. */
+export function hasRegistryDigest({
+  Id,
+  RepoDigests,
+}: Pick<DockerImage, "Id" | "RepoDigests">): boolean {
+  return RepoDigests.some((name) => !name.endsWith(`@${Id}`));
+}
+
+/**
  * The classic image store takes an image's ID from its configuration, and containerd's store from its manifest. This
  * digest is equal in both. It covers the layers and the settings that a container takes from the image.
  */

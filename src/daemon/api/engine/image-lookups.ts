@@ -43,9 +43,3 @@ export function foundIn(answer: EngineAnswer): FoundImage {
   const image = decodeImage(jsonOf(answer));
   return { image: identityOf(image), createdAt: image.Created };
 }
-
-/** With containerd's image store every image has a digest. Only newer Engines record that they have built it. */
-export function isFromRegistry(answer: EngineAnswer): boolean {
-  const { RepoDigests, Identity } = decodeImage(jsonOf(answer));
-  return RepoDigests.length > 0 && (Identity.Pull.length > 0 || Identity.Build.length === 0);
-}

@@ -23,7 +23,10 @@ import { sameValue } from "../../../shared/cluster/same-value.ts";
 import { stackOf } from "../../../shared/cluster/services/start-order.ts";
 import { isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
 import { isOver } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { type FoundImage, foundIn, isFromRegistry } from "../engine/image-lookups.ts";
+import { decodeImage } from "../../../shared/docker/engine-objects.ts";
+import { isFromRegistry } from "../../../shared/protocol/image-identity.ts";
+import { jsonOf } from "../engine/engine.ts";
+import { type FoundImage, foundIn } from "../engine/image-lookups.ts";
 import { type ApiCall, readRequest } from "../request/call.ts";
 
 /** The header that carries the image to the leader. */
@@ -64,7 +67,7 @@ async function imageFor(call: ApiCall): Promise<FoundImage | undefined> {
   const local = foundIn(answer);
   if (kind === "pin") return local;
   // Other nodes can get such an image where this one got it.
-  if (isFromRegistry(answer)) return undefined;
+  if (isFromRegistry(decodeImage(jsonOf(answer)))) return undefined;
   return { ...local, image: { ...local.image, isSpare: true } };
 }
 

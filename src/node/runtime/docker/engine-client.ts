@@ -28,6 +28,8 @@ export type Method = "GET" | "POST" | "DELETE";
 export type Query = Readonly<Record<string, string | number | boolean | undefined>>;
 
 export interface CallInit {
+  /** Asks for the answer of the Engine's newest API version, which may have more fields. */
+  readonly isUnversioned?: boolean;
   readonly query?: Query;
   readonly body?: unknown;
   /** A streamed body in place of `body`. Its error becomes that of the call. */
@@ -87,7 +89,7 @@ export class EngineClient {
     const agent = method === "GET" ? this.#questions : this.#orders;
     const response = await this.#send({
       method,
-      path: `/v${await this.#version()}${path}${queryText(init.query)}`,
+      path: await this.#target(path, init),
       init,
       timeoutMs: init.timeoutMs ?? CALL_TIMEOUT_MS,
       agent: init.ownConnection === true ? false : agent,
@@ -107,7 +109,7 @@ export class EngineClient {
   ): Promise<AsyncIterable<Uint8Array>> {
     const response = await this.#send({
       method,
-      path: `/v${await this.#version()}${path}${queryText(init.query)}`,
+      path: await this.#target(path, init),
       init,
       timeoutMs: 0,
       agent: false,
@@ -145,6 +147,11 @@ export class EngineClient {
     for (const request of this.#requests) request.destroy();
     this.#questions.destroy();
     this.#orders.destroy();
+  }
+
+  async #target(path: string, { query, isUnversioned }: CallInit): Promise<string> {
+    const prefix = isUnversioned === true ? "" : `/v${await this.#version()}`;
+    return `${prefix}${path}${queryText(query)}`;
   }
 
   async #version(): Promise<string> {

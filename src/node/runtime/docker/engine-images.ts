@@ -2,7 +2,9 @@
  * The Docker Engine's side of copies between nodes. A tag in Weft's own repository marks the images that Weft has loaded.
  * An image with a name of the user gets no mark: a prune spares only one name of an image in use.
  */
+import { createHash } from "node:crypto";
 import { Readable } from "node:stream";
+import { recordOf } from "../../../base/data/decode.ts";
 import { NotFoundError, SystemError } from "../../../base/errors.ts";
 import type { PinnedImage } from "../../../shared/cluster/objects.ts";
 import {
@@ -11,7 +13,11 @@ import {
   decodeImageRows,
   decodeLoadProgress,
 } from "../../../shared/docker/engine-objects.ts";
-import { identityOf } from "../../../shared/protocol/image-identity.ts";
+import {
+  hasRegistryDigest,
+  identityOf,
+  isPinned,
+} from "../../../shared/protocol/image-identity.ts";
 import type { ImageArchive } from "../../../shared/protocol/image-transfer.ts";
 import type { ImageList, ImageStore } from "../image-store.ts";
 import type { EngineClient } from "./engine-client.ts";
@@ -66,10 +72,17 @@ export class EngineImages implements ImageStore {
     archive: AsyncIterable<Uint8Array>,
     signal: AbortSignal,
   ): Promise<void> {
+    // By the digest of the configuration, which is the image's ID in the classic store.
+    const startIntervals = new Map<string, number>();
+    const onSmallFile = (file: Buffer) => {
+      const interval = startIntervalIn(file);
+      if (interval === undefined) return;
+      startIntervals.set(DIGEST_PREFIX + createHash("sha256").update(file).digest("hex"), interval);
+    };
     const answer = await this.#client.stream("POST", "/images/load", {
       query: { quiet: true },
       headers: { "content-type": "application/x-tar" },
-      upload: withoutTags(archive),
+      upload: withoutTags(archive, onSmallFile),
       signal,
     });
     const loadedIDs: string[] = [];
@@ -84,7 +97,7 @@ export class EngineImages implements ImageStore {
     for (const localID of loadedIDs) {
       const loaded = await inspectImage(this.#client, localID);
       if (loaded === undefined) continue;
-      if (loaded.Id !== image.id && identityOf(loaded).content !== image.content) continue;
+      if (!isPinned(loaded, image, startIntervals.get(loaded.Id))) continue;
       this.recognize(image.id, loaded.Id);
       if (hasUsersName(loaded)) return;
       const query = { repo: REPOSITORY, tag: tagOf(image.id) };
@@ -134,9 +147,15 @@ export class EngineImages implements ImageStore {
   }
 }
 
-/** Whether the classic store has the image from a registry. containerd's store lists each image's own ID as its digest. */
-export function hasRegistryDigest({ Id, RepoDigests }: ImageNames): boolean {
-  return RepoDigests.some((name) => !name.endsWith(`@${Id}`));
+/** The start interval of the health check, if the file is an image's configuration with one. */
+function startIntervalIn(file: Buffer): number | undefined {
+  try {
+    const { config } = recordOf(JSON.parse(file.toString()));
+    return decodeImage({ Config: config }).Config.Healthcheck.StartInterval;
+  } catch {
+    // The file is a small layer.
+    return undefined;
+  }
 }
 
 function hasUsersName(image: ImageNames): boolean {
@@ -154,7 +173,8 @@ export async function inspectImage(
   name: string,
 ): Promise<DockerImage | undefined> {
   try {
-    return decodeImage(await client.call("GET", `/images/${encodeURIComponent(name)}/json`));
+    const path = `/images/${encodeURIComponent(name)}/json`;
+    return decodeImage(await client.call("GET", path, { isUnversioned: true }));
   } catch (error) {
     if (error instanceof NotFoundError) return undefined;
     throw error;

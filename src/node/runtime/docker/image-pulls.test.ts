@@ -208,7 +208,7 @@ for (const [what, image, RepoDigests, hasSubstitute, expected] of [
   ["a pulled image", "me/web", ["me/web@sha256:manifest"], true, false],
   ["a name with a registry", "lan:5000/web", [], true, false],
   ["a pinned image in containerd's store", "web", [`web@${DIGEST}`], true, true],
-  ["another image in containerd's store", "web", [`web@${DIGEST}`], false, false],
+  ["another image in containerd's store", "web", [`web@${DIGEST}`], false, true],
 ] as const) {
   it(`expects a failed pull of ${what}: ${expected}`, async () => {
     await using engine = await FakeEngine.serve((request, response) => {
@@ -240,6 +240,14 @@ it("reports a missing image with Docker's message and the registry's reason", as
     assert.equal(error.message, "No such image: web:latest (pull access denied for web)");
     return true;
   });
+});
+
+it("does not call an image missing if its registry refuses the login", async () => {
+  for (const error of ["unauthorized: authentication required", "HEAD request: 401 Unauthorized"]) {
+    await using engine = await FakeEngine.serve(pulling({ error }));
+    const message = `No access to image: web:latest (${error})`;
+    await assert.rejects(imagePulls(engine).ensure("web", {}), { message });
+  }
 });
 
 it("ends a pull when its task is to stop", async () => {

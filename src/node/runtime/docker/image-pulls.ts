@@ -10,9 +10,10 @@ import {
   decodePullProgress,
   type PullProgress,
 } from "../../../shared/docker/engine-objects.ts";
+import { isFromRegistry } from "../../../shared/protocol/image-identity.ts";
 import type { EnsureImageInit } from "../runtime.ts";
 import { type EngineClient, EngineConnectionError } from "./engine-client.ts";
-import { hasRegistryDigest, inspectImage } from "./engine-images.ts";
+import { inspectImage } from "./engine-images.ts";
 import {
   formatImageReference,
   type ImageReference,
@@ -32,6 +33,8 @@ const FIRST_ANSWER_MS = 10_000;
 const STALL_MS = 300_000;
 /** For this long after a registry did not answer, local images are used without another attempt. */
 const ABSENT_MS = 60_000;
+/** The texts of both image stores for a registry's status 401. */
+const UNAUTHORIZED = /\bunauthorized:|401 Unauthorized|no basic auth credentials/;
 
 export class ImagePulls {
   readonly #client: EngineClient;
@@ -55,7 +58,7 @@ export class ImagePulls {
     if (isImageID(image)) throw new NotFoundError(`No such image: ${image}`);
     if (isLocal || init.hasSubstitute === true) {
       const reason = await this.#refresh(reference, init);
-      if (reason !== undefined) init.onPullFailed?.(reason, isUnpublished(reference, local, init));
+      if (reason !== undefined) init.onPullFailed?.(reason, isUnpublished(reference, local));
       return;
     }
     try {
@@ -63,11 +66,7 @@ export class ImagePulls {
     } catch (cause) {
       init.signal?.throwIfAborted();
       if (cause instanceof UnavailableError) throw cause;
-      // Docker's own text, with the registry's reason: users see it as the task's error.
-      throw new NotFoundError(
-        `No such image: ${formatImageReference(reference)} (${messageOf(cause)})`,
-        { cause },
-      );
+      throw new NotFoundError(failureText(reference, messageOf(cause)), { cause });
     }
   }
 
@@ -149,15 +148,15 @@ function isRegistrysTurn(layers: readonly string[]): boolean {
 }
 
 /** Whether the image was built or loaded on a host, under a name without a registry. */
-function isUnpublished(
-  { name }: ImageReference,
-  local: DockerImage | undefined,
-  { hasSubstitute }: EnsureImageInit,
-): boolean {
+function isUnpublished({ name }: ImageReference, local: DockerImage | undefined): boolean {
   if (name.startsWith(`${registryOf({ name })}/`)) return false;
-  if (local === undefined || local.RepoDigests.length === 0) return true;
-  // containerd's store describes built and pulled images alike. A pin shows that the manager found no registry either.
-  return hasSubstitute === true && !hasRegistryDigest(local);
+  return local === undefined || !isFromRegistry(local);
+}
+
+/** The task's error. It begins with Docker's text, unless the image may well exist. */
+function failureText(reference: ImageReference, reason: string): string {
+  const problem = UNAUTHORIZED.test(reason) ? "No access to image" : "No such image";
+  return `${problem}: ${formatImageReference(reference)} (${reason})`;
 }
 
 function silenceOf(registry: string): string {

@@ -45,7 +45,11 @@ interface Header {
   readonly target: string;
 }
 
-export async function* withoutTags(archive: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
+/** `onSmallFile` gets the unchanged files that are no longer than a manifest. The image's configuration is one of them. */
+export async function* withoutTags(
+  archive: AsyncIterable<Uint8Array>,
+  onSmallFile?: (file: Buffer) => void,
+): AsyncIterable<Uint8Array> {
   const reader = new ByteReader(archive);
   let extendedSize: number | undefined;
   while (await reader.hasMore()) {
@@ -68,7 +72,13 @@ export async function* withoutTags(archive: AsyncIterable<Uint8Array>): AsyncIte
     } else {
       if (!isExpected({ ...header, size })) throw unexpected(name);
       yield block;
-      yield* reader.pass(size);
+      if (onSmallFile === undefined || size === 0 || size > MANIFEST_BYTES_MAX) {
+        yield* reader.pass(size);
+      } else {
+        const file = await reader.read(size);
+        onSmallFile(file);
+        yield file;
+      }
     }
     yield* reader.pass((BLOCK_BYTES - (size % BLOCK_BYTES)) % BLOCK_BYTES);
   }

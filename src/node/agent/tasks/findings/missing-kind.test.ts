@@ -8,6 +8,7 @@ const VOLUME = "failed to mount local volume: mount /srv/a:/var/lib/docker/volum
 
 test("the Engine's errors name what a node lacks", () => {
   const errors = {
+    "No access to image: web:2 (unauthorized: wrong password)": "image",
     "No such image: web:2 (manifest unknown)": "image",
     [`${BIND} /srv/dev/a`]: "mount",
     [`${BIND} /dev/ttyUSB0`]: "device",

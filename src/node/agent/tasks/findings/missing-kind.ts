@@ -4,6 +4,7 @@ import type { MissingKind } from "../../../../shared/cluster/objects.ts";
 /** The first entry counts whose parts are all in the error. */
 const ERRORS: readonly (readonly [MissingKind, ...string[]])[] = [
   ["image", "no such image: "],
+  ["image", "no access to image: "],
   ["device", "error gathering device information"],
   ["device", "could not select device driver"],
   ["device", "failed to discover gpu vendor"],
