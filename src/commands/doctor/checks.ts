@@ -163,10 +163,11 @@ function connections({ connections: found }: HostFacts): Finding[] {
 }
 
 function disk({ engine: found }: HostFacts): Finding[] {
-  if (found?.disk === undefined) return [];
-  const [problem] = diskProblems(found.disk);
-  const room = `${found.disk.path} has ${bytesText(found.disk.freeBytes)} free`;
-  return [problem ? findingOf(problem, "disk") : ok("disk", room)];
+  return (found?.disks ?? []).map((space) => {
+    const [problem] = diskProblems(space);
+    const room = `${space.path} has ${bytesText(space.freeBytes)} free`;
+    return problem ? findingOf(problem, "disk") : ok("disk", room);
+  });
 }
 
 function daemon({ member }: HostFacts): Finding[] {

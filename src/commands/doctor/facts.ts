@@ -26,7 +26,7 @@ export interface EngineFacts {
   /** Its answer to `GET /info`, which has its settings. */
   readonly info?: unknown;
   /** The file system of its data. */
-  readonly disk?: DiskSpace | undefined;
+  readonly disks?: readonly DiskSpace[];
 }
 
 export interface MemberFacts {

@@ -4,7 +4,6 @@ import { accessSync, constants } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { release } from "node:os";
 import { join } from "node:path";
-import { diskSpaceOf } from "../../base/disk/disk-space.ts";
 import { messageOf } from "../../base/errors.ts";
 import { engineSocketOf, isClusterSocket } from "../../base/net/engine-socket.ts";
 import { isNftables } from "../../daemon/host/host-forwarding.ts";
@@ -27,6 +26,7 @@ import { HTTPKeeperClient } from "../../node/keeper/client.ts";
 import { hasSCTP } from "../../node/keeper/ports/sctp-port.ts";
 import { KEEPER_SOCKET, type PortResult } from "../../node/keeper/protocol.ts";
 import { EngineClient } from "../../node/runtime/docker/engine-client.ts";
+import { dataDirectoriesOf, disksOf } from "../../node/runtime/docker/engine-disks.ts";
 import { byReason } from "../../shared/cluster/ports/port-texts.ts";
 import { decodeInfo, type EngineInfo } from "../../shared/docker/engine-objects.ts";
 import type { EngineFacts, HostFacts } from "./facts.ts";
@@ -170,7 +170,7 @@ async function readEngine(socketPath: string): Promise<EngineFacts | undefined> 
     isSwarmEmpty: await isSwarmEmpty(engineSocketOf(socketPath), info),
     usesNftables: isNftables(info),
     info: info.raw,
-    disk: await diskSpaceOf(info.DockerRootDir ?? ""),
+    disks: await disksOf(await dataDirectoriesOf(info)),
   };
 }
 

@@ -24,7 +24,7 @@ import { measureUsage } from "./tasks/task-usage.ts";
 export interface NodeQueriesComponents {
   readonly facts: FactReader;
   readonly clock: Clock;
-  readonly runtime: Pick<Runtime, "disk">;
+  readonly runtime: Pick<Runtime, "disks">;
   readonly datapath: MeshDatapath;
   readonly ports: NodePorts;
   readonly proxy: ProxyLink;
@@ -60,7 +60,8 @@ export class NodeQueries {
     const running = [...facts.now.tasks.values()].filter(
       ({ status }) => status.state === "running",
     );
-    const [tasks, disk] = await Promise.all([measureUsage(running, clock), runtime.disk()]);
+    const [tasks, disks] = await Promise.all([measureUsage(running, clock), runtime.disks()]);
+    const [disk] = disks.toSorted((a, b) => a.freeBytes - b.freeBytes);
     // On Linux this is MemAvailable of proc_meminfo(5).
     return { tasks, availableMemoryBytes: freemem(), ...defined({ disk }) };
   }

@@ -87,6 +87,8 @@ export interface ContainerNetwork {
   readonly isMesh?: true;
   /** Prefix of the interface's name; `eth` when absent. */
   readonly interfacePrefix?: string;
+  /** The service's `driver_opts` for this network. */
+  readonly driverOpts?: Readonly<Record<string, string>>;
 }
 
 /** One of the cluster's networks on the local runtime. It is created again after a prune. */
@@ -201,14 +203,14 @@ export interface Runtime {
   describe(): Promise<RuntimeDescription>;
   /** False while the runtime stops, although it may still answer other calls. Never rejects. */
   acceptsClients(): Promise<boolean>;
-  /** Whether plugins were installed, enabled or removed since the last description. */
+  /** Whether plugins were installed, enabled, loaded or removed since the last description. */
   hasOtherPlugins(): Promise<boolean>;
   /** The sorted names of the volumes on the host's own disks, without anonymous ones. */
   localVolumes(): Promise<readonly string[]>;
   /** Undefined if no volume has this name. */
   inspectVolume(name: string): Promise<RuntimeVolume | undefined>;
-  /** The file system with images, containers and volumes. Known after `describe`, and also while the runtime is away. */
-  disk(): Promise<DiskSpace | undefined>;
+  /** The file systems with images, containers and volumes. Known after `describe`, and also while the runtime is away. */
+  disks(): Promise<readonly DiskSpace[]>;
   /** The host's IDs of root in containers. Their other users and groups count from there. */
   containerRoot(): Promise<FileOwner>;
   /** Pulls the image, unless its reference has a digest and it is local. Falls back to the local image. */

@@ -27,6 +27,9 @@ export const decodeInfo = decoder(
     Labels: texts,
     Warnings: texts,
     DockerRootDir: optionalText,
+    DriverStatus: list(texts),
+    // From API version 1.46.
+    Containerd: object({ Address: text }),
     DefaultRuntime: text,
     LiveRestoreEnabled: flag,
     SecurityOptions: texts,
@@ -180,7 +183,7 @@ export const decodeImage = decoder(
     RepoTags: texts,
     RepoDigests: texts,
     // From API version 1.53, with containerd's image store.
-    Identity: object({ Build: list(json), Pull: list(json) }),
+    Identity: object({ Pull: list(json) }),
     Created: text,
     Architecture: text,
     Size: optionalNumber,

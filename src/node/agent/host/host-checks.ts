@@ -16,9 +16,7 @@ const LOW = [
 /** A table that is this full overflows at the next burst of connections. */
 const CONNECTIONS_SHARE_MAX = 0.9;
 
-export function diskProblems(disk: DiskSpace | undefined): readonly HostProblem[] {
-  if (disk === undefined) return [];
-  const { path, totalBytes, freeBytes } = disk;
+export function diskProblems({ path, totalBytes, freeBytes }: DiskSpace): readonly HostProblem[] {
   const isLow = LOW.some(({ share, bytes }) => freeBytes < Math.min(share * totalBytes, bytes));
   return isLow ? [{ kind: "disk", path, isFull: freeBytes < FULL_BYTES }] : [];
 }

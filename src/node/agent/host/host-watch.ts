@@ -17,7 +17,7 @@ const FIREWALL_CHECK_MS = 300_000;
 
 export interface HostWatchComponents {
   readonly facts: FactsOf<"HostWatch">;
-  readonly runtime: Pick<Runtime, "disk">;
+  readonly runtime: Pick<Runtime, "disks">;
   readonly probes: HostProbes;
   readonly clock: Clock;
   readonly log: Logger;
@@ -54,7 +54,7 @@ export class HostWatch {
   async #check(): Promise<void> {
     const { facts, runtime, probes } = this.#components;
     const problems = [
-      ...diskProblems(await runtime.disk()),
+      ...(await runtime.disks()).flatMap(diskProblems),
       ...flowProblems(probes.connections()),
       ...(facts.now.engine?.hostProblems ?? []),
       ...this.#forwardingProblems(),

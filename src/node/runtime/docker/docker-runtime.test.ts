@@ -289,3 +289,27 @@ it("asks for the plugins again only after an event about one, or without events"
   await reading;
   runtime.close();
 });
+
+it("notices a legacy plugin when the Engine has loaded it, and asks only until then", async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), "weft-plugins-"));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const Volume = ["local"];
+  await using engine = await FakeEngine.serve(({ url = "" }, response) =>
+    response.end(JSON.stringify(url.endsWith("/info") ? { Plugins: { Volume } } : [])),
+  );
+  const pluginDirectories = { sockets: directory, specs: [directory] };
+  const runtime = new DockerRuntime(
+    { clock: new FakeClock() },
+    { socketPath: engine.socketPath, pluginDirectories },
+  );
+  t.after(() => runtime.close());
+  const questions = () => engine.asked.filter(({ call }) => call === "GET /info").length;
+  await runtime.describe();
+  assert.deepEqual([await runtime.hasOtherPlugins(), questions()], [false, 1]);
+  writeFileSync(join(directory, "nas.spec"), `unix://${directory}/nas`);
+  assert.equal(await runtime.hasOtherPlugins(), false);
+  Volume.push("nas");
+  assert.equal(await runtime.hasOtherPlugins(), true);
+  await runtime.describe();
+  assert.deepEqual([await runtime.hasOtherPlugins(), questions()], [false, 4]);
+});

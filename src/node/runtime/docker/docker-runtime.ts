@@ -1,7 +1,7 @@
 /** The local Docker Engine as the runtime of tasks. It touches only containers and networks with Weft's labels. */
 
 import type { Clock } from "../../../base/clock.ts";
-import { type DiskSpace, diskSpaceOf } from "../../../base/disk/disk-space.ts";
+import type { DiskSpace } from "../../../base/disk/disk-space.ts";
 import {
   ConflictError,
   ForbiddenError,
@@ -25,6 +25,7 @@ import {
   decodeCreated,
   decodeInfo,
 } from "../../../shared/docker/engine-objects.ts";
+import { PLUGIN_NAME } from "../../../shared/plugins/network-plugin.ts";
 import type { ImageStore } from "../image-store.ts";
 import type {
   ContainerConfig,
@@ -50,7 +51,8 @@ import {
   outlineOf,
 } from "./container-state.ts";
 import { type CallInit, EngineClient } from "./engine-client.ts";
-import { descriptionOf } from "./engine-description.ts";
+import { descriptionOf, loadedPluginsOf } from "./engine-description.ts";
+import { dataDirectoriesOf, disksOf } from "./engine-disks.ts";
 import { EngineImages } from "./engine-images.ts";
 import { containerRootOf, type EngineSettings, settingsOf } from "./engine-settings.ts";
 import { inspectVolume, localVolumesOf } from "./engine-volumes.ts";
@@ -59,6 +61,7 @@ import { isHostsPath, needsHostGateway, needsHostsFile } from "./hosts-file.ts";
 import { HostsFiles } from "./hosts-files.ts";
 import { ImagePulls } from "./image-pulls.ts";
 import { demultiplex, terminalLines } from "./log-frames.ts";
+import { legacyPluginNames, PLUGIN_DIRECTORIES, type PluginDirectories } from "./plugin-address.ts";
 import { EngineNetworks } from "./runtime-networks.ts";
 
 /** Added to the grace period of a stop. Without its network driver the Engine waits 15 s on each call. */
@@ -88,6 +91,8 @@ export interface DockerRuntimeInit {
   readonly genericResources?: readonly GenericResource[] | undefined;
   /** Refuses containers with options from the labels `weft.container.*`. */
   readonly forbidsContainerOptions?: boolean;
+  /** Docker's own by default. */
+  readonly pluginDirectories?: PluginDirectories;
 }
 
 export class DockerRuntime implements Runtime {
@@ -97,6 +102,7 @@ export class DockerRuntime implements Runtime {
   readonly #clusterSocket: string | undefined;
   readonly #genericResources: readonly GenericResource[];
   readonly #forbidsOptions: boolean;
+  readonly #pluginDirectories: PluginDirectories;
   readonly #client: EngineClient;
   readonly #networks: EngineNetworks;
   readonly #images: ImagePulls;
@@ -113,7 +119,9 @@ export class DockerRuntime implements Runtime {
   /** The Engine's settings during one reading of its events. */
   #known: { readonly reading: number; readonly settings: Promise<EngineSettings> } | undefined;
   /** From the last description. */
-  #dataRoot = "";
+  #dataDirectories: readonly string[] = [];
+  /** The names of the drivers and legacy plugins that the Engine had loaded then. */
+  #loaded: readonly string[] = [];
   /** The states in the last list of containers. */
   #listed: string | undefined;
   /** When the Engine last aborted a start. */
@@ -126,6 +134,7 @@ export class DockerRuntime implements Runtime {
     this.#hosts = init.hostsDir === undefined ? undefined : new HostsFiles(init.hostsDir);
     this.#genericResources = init.genericResources ?? [];
     this.#forbidsOptions = init.forbidsContainerOptions === true;
+    this.#pluginDirectories = init.pluginDirectories ?? PLUGIN_DIRECTORIES;
     this.#client = new EngineClient(init);
     this.#networks = new EngineNetworks(this.#client);
     this.#images = new ImagePulls(this.#client, clock);
@@ -141,7 +150,8 @@ export class DockerRuntime implements Runtime {
     ]);
     this.#plugins = JSON.stringify(managed);
     this.#pluginChanges = changes;
-    this.#dataRoot = settingsOf(decodeInfo(info)).dataRoot;
+    this.#loaded = loadedPluginsOf(info);
+    this.#dataDirectories = await dataDirectoriesOf(decodeInfo(info));
     const description = descriptionOf(info, managed, this.#genericResources);
     return this.#forbidsOptions ? { ...description, forbidsContainerOptions: true } : description;
   }
@@ -155,6 +165,21 @@ export class DockerRuntime implements Runtime {
   }
 
   async hasOtherPlugins(): Promise<boolean> {
+    return (await this.#hasOtherManagedPlugins()) || (await this.#hasNewLegacyPlugin());
+  }
+
+  /** The Engine loads a legacy plugin at its first use, without an event. It is asked only while it lacks one. */
+  async #hasNewLegacyPlugin(): Promise<boolean> {
+    const installed = await legacyPluginNames(this.#pluginDirectories);
+    const awaited = installed.filter(
+      (name) => name !== PLUGIN_NAME && !this.#loaded.includes(name),
+    );
+    if (awaited.length === 0) return false;
+    const loaded = loadedPluginsOf(await this.#client.call("GET", "/info"));
+    return awaited.some((name) => loaded.includes(name));
+  }
+
+  async #hasOtherManagedPlugins(): Promise<boolean> {
     const changes = this.#events.pluginChanges;
     if (changes !== undefined && changes === this.#pluginChanges) return false;
     const isOther = JSON.stringify(await this.#client.call("GET", "/plugins")) !== this.#plugins;
@@ -170,8 +195,8 @@ export class DockerRuntime implements Runtime {
     return inspectVolume(this.#client, name);
   }
 
-  disk(): Promise<DiskSpace | undefined> {
-    return diskSpaceOf(this.#dataRoot);
+  disks(): Promise<readonly DiskSpace[]> {
+    return disksOf(this.#dataDirectories);
   }
 
   async containerRoot(): Promise<FileOwner> {

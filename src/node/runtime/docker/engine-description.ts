@@ -79,6 +79,11 @@ function managedPluginOf(plugin: DockerPlugin): NodeDescription["engine"]["plugi
   });
 }
 
+/** The names of the drivers and legacy plugins in the Engine's `GET /info`. */
+export function loadedPluginsOf(answer: unknown): readonly string[] {
+  return pluginsOf(decodeInfo(answer)).map(({ name }) => name);
+}
+
 function pluginsOf({ Plugins }: EngineInfo): NodeDescription["engine"]["plugins"] {
   return PLUGIN_TYPES.flatMap((type) => Plugins[type].map((name) => ({ type, name })));
 }

@@ -2,7 +2,7 @@
  * Finds legacy plugins in Docker's plugin directories (moby: pkg/plugins/discovery.go). A plugin has a socket there, or
  * a file with its address.
  */
-import { readFile, stat } from "node:fs/promises";
+import { readdir, readFile, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { textOfFile } from "../../../base/disk/user-files.ts";
 import { SystemError } from "../../../base/errors.ts";
@@ -53,6 +53,22 @@ export async function legacyPlugin(
     }
   }
   return undefined;
+}
+
+/** The names of the legacy plugins that have a socket or a file. */
+export async function legacyPluginNames(
+  directories: PluginDirectories,
+): Promise<readonly string[]> {
+  const names: string[] = [];
+  for (const directory of [directories.sockets, ...directories.specs]) {
+    for (const entry of await readdir(directory).catch(() => [])) {
+      const name = entry.replace(/\.(sock|spec|json)$/, "");
+      // A managed plugin has a directory here too. The Engine cannot load a plugin whose file is invalid.
+      const address = await legacyPlugin(name, directories).catch(() => undefined);
+      if (address !== undefined) names.push(name);
+    }
+  }
+  return names;
 }
 
 function pathsOf(directory: string, name: string, extension: string): readonly string[] {

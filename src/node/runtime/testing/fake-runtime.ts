@@ -133,8 +133,8 @@ export class FakeRuntime implements Runtime {
     return this.#volumes.has(name) ? { driver: "local", options: {}, labels: {} } : undefined;
   }
 
-  async disk(): Promise<DiskSpace | undefined> {
-    return this.space;
+  async disks(): Promise<readonly DiskSpace[]> {
+    return this.space === undefined ? [] : [this.space];
   }
 
   async containerRoot(): Promise<FileOwner> {
