@@ -300,6 +300,8 @@ export class Agent implements Startable, SessionHandler {
     this.reports.stop();
     this.#forgetPeers();
     this.#facts.set("assigned", { tasks: [], isCurrent: true });
+    // Otherwise it would restore the networks of users' containers. An Engine that hangs must not delay the node.
+    void this.attachments.stop();
     const isRemoved = await this.departure.clear();
     await this.#proxy.remove();
     await this.#files.idle();

@@ -177,6 +177,7 @@ export class NodeAttachments {
   async #check({ network, containers }: LocalAttachments): Promise<readonly string[]> {
     const { facts, runtime } = this.#components;
     const byAddress = await runtime.addressesIn(network.name);
+    if (this.#stopped) return [];
     // The network may have been pruned while its containers were stopped. They need it to start again.
     const wanted = runtimeNetworkOf(facts.now.mesh, network, false);
     if (wanted !== undefined && byAddress.size > 0) await runtime.ensureNetwork(wanted);
