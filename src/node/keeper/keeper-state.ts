@@ -65,6 +65,8 @@ export interface EndpointRecord extends KeeperEndpoint {
   readonly gateway: boolean;
   /** The prefix of the name of the container's interface; `eth` when absent. */
   readonly interfacePrefix?: string;
+  /** The whole name, if the user has chosen one. */
+  readonly interfaceName?: string;
 }
 
 export interface KeeperState {
@@ -98,7 +100,12 @@ export const ENDPOINT_FIELDS = {
   sandboxKey: optionalText,
   state: oneOf(["created", "joined"]),
 };
-const endpoint = object({ ...ENDPOINT_FIELDS, gateway: flag, interfacePrefix: optionalText });
+const endpoint = object({
+  ...ENDPOINT_FIELDS,
+  gateway: flag,
+  interfacePrefix: optionalText,
+  interfaceName: optionalText,
+});
 
 export const PORT_FIELDS = {
   protocol: oneOf(PORT_PROTOCOLS),

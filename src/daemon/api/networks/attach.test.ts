@@ -174,7 +174,11 @@ describe("a container of a user's own", () => {
     await api.backend.store.update((tx) => tx.put("network", odd));
     await post("/networks/constructor/connect", { Container: "c1" });
     assert.ok(api.backend.calls.some((call) => call.includes('"network":"constructor"')));
-    const connected = { Name: "/mine", NetworkSettings: { Networks: { lan: {} } } };
+    const connected = {
+      Name: "/mine",
+      State: { Running: true },
+      NetworkSettings: { Networks: { lan: {} } },
+    };
     api.engine.answers.set("GET /containers/c1/json", [200, JSON.stringify(connected)]);
     assert.deepEqual(await post("/networks/lan/connect", { Container: "c1" }), [
       403,

@@ -6,7 +6,7 @@
 
 import { isIPv4 } from "node:net";
 import { delay } from "../../../base/clock.ts";
-import { type Json, recordOf } from "../../../base/data/decode.ts";
+import { type Json, recordOf, stringsOf } from "../../../base/data/decode.ts";
 import { defined, present } from "../../../base/data/defined.ts";
 import {
   ConflictError,
@@ -18,6 +18,7 @@ import {
 } from "../../../base/errors.ts";
 import { canonicalAddress, isOfIPv6 } from "../../../base/net/ip-address.ts";
 import { systemRandom } from "../../../base/random.ts";
+import { interfaceNameWarnings } from "../../../shared/cluster/networks/endpoint-options.ts";
 import {
   type CreateRequest,
   type DockerContainer,
@@ -26,6 +27,7 @@ import {
   decodeContainer,
   decodeCreateRequest,
   decodeEndpoint,
+  decodeRefusal,
 } from "../../../shared/docker/engine-objects.ts";
 import type { AssignedAttachment, AttachmentRequest } from "../../../shared/protocol/assignment.ts";
 import { jsonOf } from "../engine/engine.ts";
@@ -39,6 +41,8 @@ import { DETACH_MS_MAX, DETACH_POLL_MS } from "./detaching.ts";
 const OWN_MODES = /^(default|bridge|host|none|container:.*)?$/;
 /** The number of random names to try. After that, the Engine chooses the name. */
 const NAMES_TRIED_MAX = 8;
+/** The longest wait of a container for the address that it has released. After that it stays disconnected. */
+const RELEASE_MS_MAX = 30_000;
 
 /** Replaces each of the cluster's networks in the request by its placeholder, with an address. */
 export async function postContainer(call: ApiCall): Promise<Answer> {
@@ -59,11 +63,21 @@ export async function postContainer(call: ApiCall): Promise<Answer> {
     }
     if (attachments.size === 0) return await passOn(call, { body });
     const path = `${url.pathname}${url.search}`;
-    return await forwarded(call, "POST", path, withAttachments(given, attachments));
+    const answer = await forwarded(call, "POST", path, withAttachments(given, attachments));
+    const warnings = [...attachments]
+      .filter(([, attachment]) => attachment.localNetwork === undefined)
+      .flatMap(([network]) => interfaceNameWarnings(endpointOf(given, network).DriverOpts));
+    return withWarnings(answer, warnings);
   } finally {
     for (const { attachmentID } of attachments.values())
       call.context.backend.member()?.agent.attachments.settle(attachmentID);
   }
+}
+
+function withWarnings(answer: Answer, warnings: readonly string[]): Answer {
+  if (answer?.status !== 201 || warnings.length === 0) return answer;
+  const body = recordOf(answer.body);
+  return { ...answer, body: { ...body, Warnings: [...stringsOf(body["Warnings"]), ...warnings] } };
 }
 
 export async function connectNetwork(call: ApiCall): Promise<Answer> {
@@ -71,24 +85,59 @@ export async function connectNetwork(call: ApiCall): Promise<Answer> {
   const given = decodeConnectRequest(jsonOf({ body }));
   const network = param(call, "id");
   if (!(await isClusters(call, network))) {
-    if (await isNobodys(call, network)) throw unknownNetwork(network);
-    return await passOn(call, { body });
+    if (!(await isNobodys(call, network))) return await passOn(call, { body });
+    return await connectUnknown(call, body, await inspectContainer(call, given.Container));
   }
   const container = await inspectContainer(call, given.Container);
-  const local = await localNetwork(call, network);
-  if (local !== undefined && Object.hasOwn(container.NetworkSettings.Networks, local)) {
+  const { State, NetworkSettings } = container;
+  const local = (await localNetwork(call, network)) ?? "";
+  const earlier = NetworkSettings.Networks[local];
+  if (earlier !== undefined && State.Running) {
     throw new ForbiddenError(`${given.Container} is already attached to network ${local}`);
   }
+  const wanted = given.EndpointConfig.IPAMConfig.IPv4Address;
+  // The managers assign an address only when it is free.
+  const isOwnAddress = wanted !== undefined && wanted === earlier?.IPAMConfig.IPv4Address;
+  if (isOwnAddress) await dropSettings(call, local, given.Container);
+  const waitMs = isOwnAddress ? RELEASE_MS_MAX : DETACH_MS_MAX;
   const names = [container.Name.replace(/^\//, ""), container.Config.Hostname] as const;
-  const attachment = await attach(call, network, names, given.EndpointConfig);
-  if (attachment === undefined) throw unknownNetwork(network);
+  const attachment = await attach(call, network, names, given.EndpointConfig, waitMs);
+  if (attachment === undefined) return await connectUnknown(call, body, container);
   try {
-    const path = `/networks/${encodeURIComponent(attachment.networkName)}/connect`;
+    const { networkName } = attachment;
     const EndpointConfig = endpointConfig(given.EndpointConfig, attachment);
+    if (!State.Running && !isOwnAddress && networkName in NetworkSettings.Networks) {
+      await dropSettings(call, networkName, given.Container);
+    }
+    const path = `/networks/${encodeURIComponent(networkName)}/connect`;
     return await forwarded(call, "POST", path, { ...given.raw, EndpointConfig });
   } finally {
     call.context.backend.member()?.agent.attachments.settle(attachment.attachmentID);
   }
+}
+
+/**
+ * A container that does not run may be connected to one of its networks again, with other settings. Without a
+ * disconnect before that, the Engine would answer with success and keep the old ones.
+ */
+async function dropSettings(call: ApiCall, network: string, Container: string): Promise<void> {
+  const path = `/networks/${encodeURIComponent(network)}/disconnect`;
+  const answer = await call.context.engine.ask("POST", path, call.signal, { Container });
+  if (answer.status === 200) return;
+  const { message = `status ${answer.status}` } = decodeRefusal(jsonOf(answer));
+  throw new ConflictError(
+    `${Container} cannot be connected to network ${network} again: ${message}`,
+  );
+}
+
+/** The Engine looks for the network of a container that does not run only at its start. */
+async function connectUnknown(
+  call: ApiCall,
+  body: Buffer,
+  container: DockerContainer,
+): Promise<Answer> {
+  if (container.State.Running) throw unknownNetwork(param(call, "id"));
+  return await passOn(call, { body });
 }
 
 /** Whether neither the Engine nor the cluster has this network. */
@@ -123,6 +172,7 @@ async function attach(
   network: string,
   [containerName, hostname]: readonly [name: string, hostname: string],
   endpoint: DockerEndpoint,
+  waitMs: number = DETACH_MS_MAX,
 ): Promise<AssignedAttachment | undefined> {
   const address = endpoint.IPAMConfig.IPv4Address ?? "";
   if (address !== "" && !isIPv4(address)) {
@@ -135,7 +185,9 @@ async function attach(
     ...present({ address }),
   };
   try {
-    return await (address === "" ? attachmentsOf(call).attach(request) : insist(call, request));
+    return await (address === ""
+      ? attachmentsOf(call).attach(request)
+      : insist(call, request, waitMs));
   } catch (error) {
     if (error instanceof NotFoundError) return undefined;
     if (!(error instanceof WeftError) || error instanceof UnavailableError) throw error;
@@ -152,13 +204,17 @@ function attachmentsOf({ context }: ApiCall) {
 }
 
 /** Nodes report a removed container with a delay, so a conflict over its address is retried for some time. */
-async function insist(call: ApiCall, request: AttachmentRequest): Promise<AssignedAttachment> {
+async function insist(
+  call: ApiCall,
+  request: AttachmentRequest,
+  waitMs: number,
+): Promise<AssignedAttachment> {
   const { backend, clock } = call.context;
   for (let waitedMs = 0; ; waitedMs += DETACH_POLL_MS) {
     try {
       return await attachmentsOf(call).attach(request);
     } catch (error) {
-      if (!(error instanceof ConflictError) || waitedMs >= DETACH_MS_MAX) throw error;
+      if (!(error instanceof ConflictError) || waitedMs >= waitMs) throw error;
       backend.member()?.agent.attachments.settle("");
       await delay(clock, "detach", DETACH_POLL_MS, call.signal);
     }

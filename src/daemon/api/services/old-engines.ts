@@ -1,13 +1,20 @@
 /** Settings of services that older Docker Engines ignore without an error. Pure. */
 import { InvalidParameterError } from "../../../base/errors.ts";
-import type { ContainerSpec, Mount, Node, ServiceSpec } from "../../../shared/cluster/objects.ts";
+import { SYSCTLS_OPTION } from "../../../shared/cluster/networks/endpoint-options.ts";
+import type {
+  ContainerSpec,
+  Mount,
+  Node,
+  ServiceSpec,
+  TaskSpec,
+} from "../../../shared/cluster/objects.ts";
 import { hasLeft } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 
 interface Setting {
   readonly name: string;
   /** The first major version of the Engine that applies it. */
   readonly since: number;
-  readonly isSet: (container: ContainerSpec) => boolean;
+  readonly isSet: (container: ContainerSpec, task: TaskSpec) => boolean;
   /** Without it, a task could write where it should not. */
   readonly restricts?: true;
 }
@@ -41,6 +48,12 @@ const SETTINGS: readonly Setting[] = [
     isSet: inMount(({ tmpfsOptions }) => tmpfsOptions?.["options"]),
   },
   {
+    name: `a network's driver option ${SYSCTLS_OPTION}`,
+    since: 27,
+    isSet: (_, { networks = [] }) =>
+      networks.some(({ driverOpts = {} }) => SYSCTLS_OPTION in driverOpts),
+  },
+  {
     name: "the start interval of a health check",
     since: 25,
     isSet: ({ healthcheck }) => healthcheck?.startInterval !== undefined,
@@ -63,13 +76,15 @@ export function refuseIgnoredRestrictions(spec: ServiceSpec, nodes: readonly Nod
 
 function ignoredSettings({ taskTemplate }: ServiceSpec, nodes: readonly Node[]) {
   const engines = nodes.flatMap((node) => (hasLeft(node) ? [] : (node.description ?? [])));
-  return SETTINGS.filter(({ isSet }) => isSet(taskTemplate.containerSpec)).flatMap((setting) => {
-    const { name, since, restricts = false } = setting;
-    const old = engines.filter(({ engine }) => Number.parseInt(engine.engineVersion, 10) < since);
-    if (old.length === 0) return [];
-    const named = old.slice(0, NAMED_MAX).map(({ hostname }) => hostname);
-    const where = [...named, ...(old.length > NAMED_MAX ? ["…"] : [])].join(", ");
-    const message = `Docker Engines before ${since} ignore ${name}: remove it, or update the Engine on ${where}`;
-    return [{ message, isRefused: restricts && old.length === engines.length }];
-  });
+  return SETTINGS.filter(({ isSet }) => isSet(taskTemplate.containerSpec, taskTemplate)).flatMap(
+    (setting) => {
+      const { name, since, restricts = false } = setting;
+      const old = engines.filter(({ engine }) => Number.parseInt(engine.engineVersion, 10) < since);
+      if (old.length === 0) return [];
+      const named = old.slice(0, NAMED_MAX).map(({ hostname }) => hostname);
+      const where = [...named, ...(old.length > NAMED_MAX ? ["…"] : [])].join(", ");
+      const message = `Docker Engines before ${since} ignore ${name}: remove it, or update the Engine on ${where}`;
+      return [{ message, isRefused: restricts && old.length === engines.length }];
+    },
+  );
 }

@@ -12,6 +12,7 @@ import {
   refuseNewProblems,
   serviceLabelProblems,
 } from "../../../shared/cluster/labels/label-problems.ts";
+import { interfaceNameWarnings } from "../../../shared/cluster/networks/endpoint-options.ts";
 import { isPredefined } from "../../../shared/cluster/networks/predefined-networks.ts";
 import {
   type Node,
@@ -185,6 +186,9 @@ function warningsOf(spec: ServiceSpec, nodes: readonly Node[]): readonly string[
     ...serviceLabelProblems(spec),
     ...balanceWarnings(spec, nodes),
     ...hostNetworkWarnings(spec),
+    ...(spec.taskTemplate.networks ?? []).flatMap(({ driverOpts }) =>
+      interfaceNameWarnings(driverOpts),
+    ),
     ...twoWriterWarnings(spec).map(({ problem, fix }) => `${problem}. ${fix}`),
     ...oldEngineWarnings(spec, nodes),
     ...(lacksMemoryLimit(spec) ? [NO_MEMORY_LIMIT] : []),

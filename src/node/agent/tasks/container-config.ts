@@ -15,7 +15,7 @@ import {
 import { stopGraceMsOf } from "../../../shared/cluster/tasks/stop-times.ts";
 import { taskName } from "../../../shared/cluster/tasks/task-names.ts";
 import { expandTemplates, type TemplateNode } from "../../../shared/cluster/tasks/template.ts";
-import type { ContainerConfig } from "../../runtime/runtime.ts";
+import type { ContainerConfig, ContainerNetwork } from "../../runtime/runtime.ts";
 
 /** The task's address in the ingress network, without prefix length. Undefined if it publishes no port. */
 export function taskAddress(task: Task): string | undefined {
@@ -46,6 +46,16 @@ export function hostPortsOf(task: Task): readonly PortConfig[] {
   return (task.endpoint?.ports ?? []).filter(({ publishMode }) => publishMode === "host");
 }
 
+/** The service's options for one network. Those that begin with `weft.` are reserved for Weft's own use. */
+function driverOptsOf(
+  { spec }: Task,
+  { id, name }: { readonly id: string; readonly name: string },
+): Pick<ContainerNetwork, "driverOpts"> {
+  const given = spec.networks?.find(({ target }) => target === id || target === name)?.driverOpts;
+  const options = Object.entries(given ?? {}).filter(([key]) => !key.startsWith("weft."));
+  return options.length === 0 ? {} : { driverOpts: Object.fromEntries(options) };
+}
+
 export interface ProvidedMounts {
   /** The mounts of the task's secrets and configs. */
   readonly files?: readonly Mount[];
@@ -67,9 +77,13 @@ export function containerConfigOf(
   const attached = task.networksAttachments.map(({ network, addresses }) => ({
     name: network.name,
     addresses: addresses.map(withoutPrefixLength),
-    ...(network.overlay === true ? {} : ({ isMesh: true } as const)),
+    ...(network.overlay === true ? driverOptsOf(task, network) : ({ isMesh: true } as const)),
   }));
-  const local = (task.localNetworks ?? []).map(({ name }) => ({ name, addresses: [] }));
+  const local = (task.localNetworks ?? []).map((network) => ({
+    name: network.name,
+    addresses: [],
+    ...driverOptsOf(task, network),
+  }));
   const networks = [...attached, ...local];
   return {
     name: taskName(task),

@@ -38,6 +38,21 @@ test("an interface has the name that the agent wants, also after a restart of th
   assert.deepEqual(InterfaceName, { SrcName: "wca10000000000", DstPrefix: "mesh" });
 });
 
+test("a user's name for an interface reaches Engines that take only a prefix, if it ends in 0", () => {
+  for (const [DstName, DstPrefix] of [
+    ["back0", "back"],
+    ["back", "eth"],
+  ] as const) {
+    const { state } = run(EMPTY_STATE, network, {
+      ...create(first, "10.255.0.5"),
+      interfaceName: DstName,
+    });
+    const restarted = decodeState(encodeState(state), "state.json", assert.ifError);
+    const { InterfaceName } = run(restarted, join(first)).response;
+    assert.deepEqual(InterfaceName, { SrcName: "wca10000000000", DstPrefix, DstName });
+  }
+});
+
 test("an endpoint is created, joined with a link, left and deleted without a trace", () => {
   const created = run(EMPTY_STATE, network, create(first, "10.255.0.5"));
   assert.deepEqual(created.response, { Interface: { MacAddress: "02:42:0a:ff:00:05" } });

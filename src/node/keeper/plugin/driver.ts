@@ -8,6 +8,7 @@ import { unreachable } from "../../../base/assert.ts";
 import { defined, present } from "../../../base/data/defined.ts";
 import { ConflictError, InvalidParameterError, NotFoundError } from "../../../base/errors.ts";
 import { isWithin } from "../../../base/net/ip-address.ts";
+import { DEFAULT_PREFIX, prefixFor } from "../../../shared/cluster/networks/endpoint-options.ts";
 import {
   TASK_GATEWAY,
   TASK_GATEWAY6,
@@ -68,8 +69,6 @@ export function linkNames(endpointID: string): { link: string; port: string; pee
   };
 }
 
-/** The Engine adds a number. */
-const INTERFACE_PREFIX = "eth";
 const ID_CHARACTERS = 12;
 const OWN_LINK = new RegExp(`^(?:${TASK_LINK_PREFIX}|${PORT_PREFIX})([0-9a-f]{${ID_CHARACTERS}})$`);
 
@@ -145,7 +144,7 @@ function createEndpoint(
   request: Of<"endpoint.create">,
   { linkExists }: PluginContext,
 ): PluginResult {
-  const { networkID, endpointID, address, addressIPv6, interfacePrefix } = request;
+  const { networkID, endpointID, address, addressIPv6, interfacePrefix, interfaceName } = request;
   const vni = state.networks.get(networkID)?.vni;
   for (const other of state.endpoints.values()) {
     if (other.endpointID === endpointID || other.address !== address || other.vni !== vni) continue;
@@ -161,7 +160,7 @@ function createEndpoint(
     link: vni === undefined ? link : port,
     state: "created",
     gateway: false,
-    ...defined({ addressIPv6, vni, interfacePrefix }),
+    ...defined({ addressIPv6, vni, interfacePrefix, interfaceName }),
   } as const;
   if (vni !== undefined) refuseOtherMAC(address, request.macAddress);
   const given = request.macAddress === undefined ? { MacAddress: macOf(address) } : {};
@@ -188,12 +187,12 @@ function join(state: KeeperState, request: Of<"endpoint.join">): PluginResult {
     (other) => other.gateway && other.sandboxKey === sandboxKey && other.endpointID !== endpointID,
   );
   const { link, peer } = linkNames(endpointID);
-  const { address, addressIPv6, interfacePrefix = INTERFACE_PREFIX } = endpoint;
+  const { address, addressIPv6 } = endpoint;
   const addresses = addressIPv6 === undefined ? { address } : { address, addressIPv6 };
   return {
     state: withEndpoint(state, { ...endpoint, state: "joined", sandboxKey, gateway }),
     response: {
-      InterfaceName: { SrcName: peer, DstPrefix: interfacePrefix },
+      InterfaceName: { SrcName: peer, ...namingOf(endpoint) },
       // With a gateway here, the Engine adds no other way out.
       ...(gateway ? gatewaysOf(endpoint) : { DisableGatewayService: true }),
     },
@@ -218,12 +217,21 @@ function joinBridge(
   return {
     state: withEndpoint(state, { ...endpoint, state: "joined", sandboxKey, gateway: false }),
     response: {
-      InterfaceName: { SrcName: peer, DstPrefix: INTERFACE_PREFIX },
+      InterfaceName: { SrcName: peer, ...namingOf(endpoint) },
       // All subnets of a network are in one LAN.
       ...present({ StaticRoutes: others.map(onLink) }),
     },
     effects: [{ kind: "port.create", link, peer, vni, ...addresses, ...mtuOf(network) }],
   };
+}
+
+/** An Engine that ignores `DstName` adds a number to the prefix. */
+function namingOf({
+  interfaceName,
+  interfacePrefix = DEFAULT_PREFIX,
+}: EndpointRecord): Readonly<Record<string, string>> {
+  if (interfaceName === undefined) return { DstPrefix: interfacePrefix };
+  return { DstPrefix: prefixFor(interfaceName) ?? interfacePrefix, DstName: interfaceName };
 }
 
 function mtuOf(

@@ -9,6 +9,10 @@ import { type Json } from "../../../base/data/decode.ts";
 import { defined } from "../../../base/data/defined.ts";
 import { InvalidParameterError } from "../../../base/errors.ts";
 import {
+  IFNAME_OPTION,
+  isInterfaceName,
+} from "../../../shared/cluster/networks/endpoint-options.ts";
+import {
   MTU_MAX,
   MTU_MIN,
   MTU_OPTION,
@@ -62,6 +66,7 @@ export type PluginRequest =
       readonly addressIPv6?: string;
       readonly macAddress?: string;
       readonly interfacePrefix?: string;
+      readonly interfaceName?: string;
     }
   | { readonly kind: "endpoint.info" }
   | { readonly kind: "endpoint.delete"; readonly endpointID: string }
@@ -121,7 +126,7 @@ const newEndpoint = object({
     AddressIPv6: unlessEmpty(addressIPv6),
     MacAddress: optionalText,
   }),
-  Options: objectOrEmpty({ [INTERFACE_OPTION]: optionalText }),
+  Options: objectOrEmpty({ [INTERFACE_OPTION]: optionalText, [IFNAME_OPTION]: optionalText }),
 });
 const newPool = object({
   V6: flag,
@@ -205,6 +210,7 @@ function numberOption(least: number, most: number) {
 
 function createEndpoint(body: Json): PluginRequest {
   const { Interface, Options, ...ids } = decode(newEndpoint, body);
+  const name = Options[IFNAME_OPTION] ?? "";
   return {
     kind: "endpoint.create",
     networkID: ids.NetworkID,
@@ -214,6 +220,7 @@ function createEndpoint(body: Json): PluginRequest {
       addressIPv6: Interface.AddressIPv6,
       macAddress: Interface.MacAddress,
       interfacePrefix: Options[INTERFACE_OPTION],
+      interfaceName: isInterfaceName(name) ? name : undefined,
     }),
   };
 }

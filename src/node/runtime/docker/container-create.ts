@@ -5,6 +5,7 @@ import { defined } from "../../../base/data/defined.ts";
 import { InvalidParameterError } from "../../../base/errors.ts";
 import { isOfIPv6 } from "../../../base/net/ip-address.ts";
 import { TASK_LABEL } from "../../../shared/cluster/engine-labels.ts";
+import { IFNAME_OPTION, MESH_PREFIX } from "../../../shared/cluster/networks/endpoint-options.ts";
 import type { HealthConfig, Mount, Privileges } from "../../../shared/cluster/objects.ts";
 import { INTERFACE_OPTION } from "../../../shared/plugins/network-plugin.ts";
 import type { ContainerConfig, ContainerNetwork } from "../runtime.ts";
@@ -44,25 +45,28 @@ export function createBody(config: ContainerConfig, host: CreatingHost = {}): Js
 }
 
 /** Contains no aliases: the Engine would resolve them itself, and only to containers of this host. */
-export function endpointConfigOf({ addresses, interfacePrefix }: ContainerNetwork): Json {
+export function endpointConfigOf({
+  addresses,
+  interfacePrefix,
+  driverOpts,
+}: ContainerNetwork): Json {
   return defined({
     IPAMConfig: defined({
       IPv4Address: addresses.find((address) => !isOfIPv6(address)),
       IPv6Address: addresses.find(isOfIPv6),
     }),
-    DriverOpts: interfacePrefix && { [INTERFACE_OPTION]: interfacePrefix },
+    DriverOpts: interfacePrefix
+      ? { ...driverOpts, [INTERFACE_OPTION]: interfacePrefix }
+      : driverOpts,
   });
 }
-
-/** Prefix of the mesh's interface if another network has `eth0`. */
-const MESH_PREFIX = "mesh";
 
 /**
  * The mesh's network, then the others in the order of their interfaces.
  *
  * Docker Swarm numbers interfaces by the networks' names, internal networks last. The Engine numbers Weft's in the same
  * way, but gives `eth0` to the mesh, which has the default route. So the mesh's interface has a name of its own where
- * `eth0` is another network's.
+ * `eth0` is another network's. From version 28 on, the Engine numbers the other networks in any order.
  */
 export function inOrder(
   networks: readonly ContainerNetwork[],
@@ -73,7 +77,11 @@ export function inOrder(
   const mesh = sorted.find(({ isMesh }) => isMesh === true);
   if (mesh === undefined) return sorted;
   const others = sorted.filter((network) => network !== mesh);
-  return [mesh === sorted[0] ? mesh : { ...mesh, interfacePrefix: MESH_PREFIX }, ...others];
+  const isTaken = others.some(({ driverOpts }) => driverOpts?.[IFNAME_OPTION] === "eth0");
+  return [
+    mesh === sorted[0] && !isTaken ? mesh : { ...mesh, interfacePrefix: MESH_PREFIX },
+    ...others,
+  ];
 }
 
 function hostConfigOf(config: ContainerConfig, host: CreatingHost): Json {
