@@ -81,20 +81,14 @@ describe("images without a registry", { skip: (await labUnavailable()) ?? false 
   }
 
   before(async () => {
-    const releases = ["bookworm", "bookworm", "forky"] as const;
-    swarm = new Swarm(await Lab.create({ hosts: 3, clients: 0, images: ["busybox"], releases }));
-    [builder, worker] = [swarm.host(2), swarm.host(3)];
-    // The default snapshotter does not work on a host whose root is an overlay.
-    const settings = { features: { "containerd-snapshotter": true }, "storage-driver": "native" };
-    writeFileSync(worker.path("/etc/docker/daemon.json"), JSON.stringify(settings));
-    await worker.restartEngine();
+    swarm = new Swarm(await Lab.create({ clients: 0, images: ["busybox"], engines: "mixed" }));
+    [builder, worker] = [swarm.host(3), swarm.host(2)];
     assert.match(await worker.engineOk(["info"]), /io\.containerd\.snapshotter/);
-    await worker.loadImages(["busybox"]);
     await Promise.all(swarm.hosts.map((host) => host.startDaemon()));
     await swarm.form("IPv4", 3);
-    await swarm.docker("node", "promote", "n2");
+    await swarm.docker("node", "promote", "n3");
     await until(() => builder.dockerOk(["node", "ls"]), {
-      what: "n2 to manage",
+      what: "n3 to manage",
       timeoutMs: WAIT_MS,
     });
   });
@@ -215,7 +209,7 @@ describe("images without a registry", { skip: (await labUnavailable()) ?? false 
   });
 
   it("a service survives the loss of the host that built and ran it", async () => {
-    await swarm.docker("node", "promote", "n3");
+    await swarm.docker("node", "promote", "n2");
     const isManager = async () => {
       const states = await swarm.docker("node", "ls", "--format", "{{.ManagerStatus}}");
       return states.match(/Leader|Reachable/g)?.length === 3;
@@ -229,20 +223,20 @@ describe("images without a registry", { skip: (await labUnavailable()) ?? false 
       "--name",
       "solo",
       "--constraint",
-      "node.hostname==n3",
+      "node.hostname==n2",
     ];
     await worker.dockerOk([...create, "solo"]);
-    await runs("solo", "four", "n3");
+    await runs("solo", "four", "n2");
     assert.equal(await swarm.docker("service", "ps", "--format={{.Error}}", "solo"), "");
     await archived(await idOf(worker, "solo"));
     await pruneAll();
     await idOf(worker, "solo");
     await worker.crash();
-    const elsewhere = ["--constraint-rm", "node.hostname==n3", "--replicas", "2"];
+    const elsewhere = ["--constraint-rm", "node.hostname==n2", "--replicas", "2"];
     await until(() => swarm.docker("service", "update", "-d", ...elsewhere, "solo"), {
       what: "an update",
       timeoutMs: WAIT_MS,
     });
-    await runs("solo", "four", "n1 n2");
+    await runs("solo", "four", "n1 n3");
   });
 });
