@@ -118,7 +118,6 @@ const LONGEST_FIRST = [
     "guides",
     "tutorial",
     "volume-move",
-    "patch-day",
     "task-choice",
     "gossip",
     "same-as-swarm",
@@ -154,6 +153,8 @@ interface Pool {
   readonly byFile: Map<string, Counts>;
 }
 
+/** The summary has this much of a failure's message. It may be the only part of the output that a CI system keeps. */
+const MESSAGE_MAX = 600;
 /** A cancelled file is killed after this further time. */
 const CANCELLING_MS = 30_000;
 
@@ -313,7 +314,9 @@ async function runFile(pool: Pool, file: string): Promise<void> {
     // A suite fails with its tests.
     const cause = error.cause ?? error;
     if (!("failureType" in error && error.failureType === "subtestsFailed"))
-      failedTests.push(`${name}: ${messageOf(cause).split("\n")[0]}`);
+      failedTests.push(
+        `${name}: ${messageOf(cause).replaceAll(/\s+/g, " ").slice(0, MESSAGE_MAX)}`,
+      );
   });
   const forbiddenSkips: string[] = [];
   events.on("test:pass", ({ name, skip }) => {
