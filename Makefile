@@ -1,6 +1,6 @@
 # `make demo` and `make test` do their own set-up; everything else is in docs/internals/hacking.md.
 .DEFAULT_GOAL := help
-.PHONY: lint lint-lua types help setup service deps build deb rpm tarball demo test test-slow hosts release-check machines check sim sim-gossip lab bench kernel soak chaos migration clean
+.PHONY: lint lint-lua types help setup service deps build deb rpm tarball release demo test test-slow hosts release-check machines check sim sim-gossip lab bench kernel soak chaos migration clean
 
 # The Node.js that the project pins, and its tools; a shell that became root by su lacks the system's.
 export PATH := $(CURDIR)/node_modules/.bin:$(PATH):/usr/sbin:/sbin
@@ -23,7 +23,7 @@ deps:
 build: deps ## compile to dist/
 	@node --run compile
 
-# The processors that `make deb`, `rpm` and `tarball` write packages for.
+# The processors that `make deb`, `rpm`, `tarball` and `release` write packages for.
 ARCH ?= amd64 arm64
 
 deb: deps ## dist/weft_VERSION_ARCH.deb, for ARCH='amd64 arm64' or one of them
@@ -34,6 +34,9 @@ rpm: deps ## dist/weft-VERSION-1.x86_64.rpm and aarch64, for the RHEL 9 family; 
 
 tarball: deps ## dist/weft-VERSION-ARCH.tar.gz, for other systems with systemd
 	@packaging/tarball/build.sh dist $(ARCH)
+
+release: deps ## all these packages in dist/, with checksums, the bundled components and this version's notes
+	@packaging/release.sh dist $(ARCH)
 
 demo: setup ## three hosts form a cluster, publish a service, and every host answers (root)
 	@bin/weft demo

@@ -12,6 +12,7 @@ draft=${WEFT_DEB_DRAFT:-}
 stage=$(mktemp -d)
 trap 'rm -rf "$stage"' EXIT
 export PATH="$root/node_modules/.bin:$PATH"
+. "$root/packaging/version.sh"
 
 # `write_package` finds the files below $package. It writes $file in the directory $out.
 build() {
@@ -20,7 +21,7 @@ build() {
   out=$(readlink -f "$2")
   shift 2
   time=${SOURCE_DATE_EPOCH:-$(build_time)}
-  version=$(package_version)
+  version=$(package_version "$time")
   for architecture; do
     case $architecture in
     amd64) cpu=x64 machine=x86_64 elf_machine=62 ;;
@@ -35,6 +36,7 @@ build() {
     add_node
     add_koffi
     add_shared_files
+    add_components
     chmod -R u=rwX,go=rX "$package"
     find "$package" -exec touch -hd "@$time" {} +
     write_package
@@ -47,19 +49,6 @@ fail() { echo "build.sh: $1" >&2; exit 1; }
 
 # with_host_steps FILE: prints that script, with the functions of host-steps.sh in place of the line @HOST_STEPS@.
 with_host_steps() { sed -e "/^@HOST_STEPS@$/{r $root/packaging/host-steps.sh" -e 'd;}' "$1"; }
-
-# The version of package.json for a tagged release. Other builds sort before it, by the time of their commit.
-package_version() {
-  release=$(node -p 'require(process.argv[1]).version' "$root/package.json")
-  if [ "$(git_here tag --points-at HEAD --list "v$release")" ] && ! has_changes; then
-    echo "$release"
-  else
-    echo "$release~$(date -u -d "@$time" +%Y%m%d%H%M%S).$(git_here rev-parse --short=7 HEAD || echo unknown)"
-  fi
-}
-git_here() { git -c safe.directory="$root" -C "$root" "$@" 2>/dev/null; }
-has_changes() { [ -n "$(git_here status --porcelain --untracked-files=no)" ]; }
-build_time() { if has_changes; then date +%s; else git_here log -1 --format=%ct || date +%s; fi; }
 
 add_program() {
   install -m 755 "$root/bin/weft" "$lib/bin/"
@@ -158,4 +147,26 @@ add_shared_files() {
     cat "$lib/dist/LICENSES.txt"
   } >>"$doc/copyright"
   rm "$lib/dist/LICENSES.txt"
+}
+
+# The list has the name, version and licence of everything that the host's own updates do not reach.
+add_components() {
+  {
+    printf 'Node.js\t%s\tMIT\n' "$(version_in "$nodejs")"
+    [ ! -e "$lib/etcd" ] || printf 'etcd\t%s\tApache-2.0\n' "$(etcd_version)"
+    printf 'koffi\t%s\tMIT\n' "$(version_in "$root/node_modules/koffi")"
+    cat "$lib/dist/bundled.tsv"
+  } >"$doc/components"
+  rm "$lib/dist/bundled.tsv"
+}
+
+# A given etcd for another processor cannot be asked, so its checksum identifies it.
+etcd_version() {
+  if [ -z "${WEFT_ETCD:-}" ] && [ -e "$etcd.version" ]; then
+    cat "$etcd.version"
+  elif [ "$(uname -m)" = "$machine" ]; then
+    "$lib/etcd" --version | sed -n 's/^etcd Version: //p'
+  else
+    echo "sha256:$(sha256sum <"$etcd" | cut -d' ' -f1)"
+  fi
 }

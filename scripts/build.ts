@@ -13,7 +13,7 @@ import { COMPLETIONS } from "../src/commands/cli/help/completion.ts";
 import { manPage } from "../src/commands/cli/help/man-page.ts";
 import { keeperVersion } from "../src/node/keeper/keeper-version.ts";
 import { LUA_SOURCES } from "../src/node/proxy/lua/scripts.ts";
-import { bundledLicenses } from "./bundled-licenses.ts";
+import { bundledPackages } from "./bundled-packages.ts";
 
 const root = resolve(import.meta.dirname, "..");
 const directory = resolve(process.argv[2] ?? join(root, "dist"));
@@ -65,7 +65,15 @@ const { metafile: pageMetafile } = await build({
   logLevel: "warning",
 });
 const inputs = [metafile, pageMetafile].flatMap((built) => Object.keys(built.inputs));
-writeFileSync(join(directory, "LICENSES.txt"), bundledLicenses(root, inputs));
+const packages = bundledPackages(root, inputs);
+writeFileSync(
+  join(directory, "LICENSES.txt"),
+  packages.map(({ name, licenseText }) => `\n--- ${name}\n\n${licenseText}`).join(""),
+);
+writeFileSync(
+  join(directory, "bundled.tsv"),
+  packages.map(({ name, version, license }) => `${name}\t${version}\t${license}\n`).join(""),
+);
 
 // esbuild leaves an unchanged file as it is. bin/weft runs the sources when they are newer than this file.
 const now = new Date();

@@ -1,5 +1,5 @@
 #!/bin/sh
-# fetch-etcd.sh ARCHITECTURE DIRECTORY: writes etcd 3.5 and its licence there, as `etcd` and `etcd.copyright`.
+# fetch-etcd.sh ARCHITECTURE DIRECTORY: writes etcd 3.5 there, as `etcd` with `etcd.copyright` and `etcd.version`.
 # They come from a release of this system's distribution, through the system's own mirror. Apt downloads the package with
 # sources of its own, so this system's sources and packages stay as they are.
 set -eu
@@ -31,6 +31,7 @@ main() {
     is_fit || continue
     dpkg-deb -x etcd.deb package
     install -m 644 package/usr/share/doc/etcd-server/copyright "$directory/etcd.copyright"
+    echo "$version" >"$directory/etcd.version"
     install -m 755 package/usr/bin/etcd "$directory/etcd"
     echo "Fetched etcd $version for $architecture from $origin $release"
     return

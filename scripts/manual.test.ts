@@ -59,7 +59,7 @@ test("the map has every page", () => {
 });
 
 test("only the upgrade page and the list of what was tested name earlier versions", () => {
-  const versions: readonly string[] = read("CHANGELOG.md").match(/(?<=^## ).+/gm) ?? [];
+  const versions: readonly string[] = read("CHANGELOG.md").match(/(?<=^## \[?)[\d.]+/gm) ?? [];
   const isEarlier = (version: string) => versions.indexOf(version) > 0;
   assert.deepEqual(
     USER_PAGES.filter((page) =>
