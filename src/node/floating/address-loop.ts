@@ -140,7 +140,7 @@ export class AddressLoop {
 
   async #perform(action: Action): Promise<void> {
     if (action.kind === "wait") return this.#wait(action.ms);
-    if (action.kind === "release") return await this.#release(action.reason);
+    if (action.kind === "release") return await this.#release(action);
     const link = this.#components.linkFor(this.#address);
     assert(link !== undefined, "a candidate has an interface");
     switch (action.kind) {
@@ -215,13 +215,13 @@ export class AddressLoop {
     else await program(this.#address, link.name, this.#stopping.signal);
   }
 
-  async #release(reason: string): Promise<void> {
+  async #release({ reason, holder }: Action & { kind: "release" }): Promise<void> {
     const { flows, holdings, log, onChange } = this.#components;
     const address = this.#address;
     log.info("this node gives a floating address up", { address, reason });
     this.#isReleasing = true;
     try {
-      await flows.release(address, () => holdings.drop(address));
+      await flows.release(address, () => holdings.drop(address), holder);
     } finally {
       this.#isReleasing = false;
       onChange();

@@ -94,7 +94,7 @@ test("of two holders that do not gossip, only the one with the higher MAC addres
   // If both gave way, clients would have no holder. That must not happen when the other one is up to a second late.
   for (let lateMs = 0; lateMs <= 1_000; lateMs += PROBE_MS)
     assert.equal(run(1, members, [macOf(2)], higher.at + lateMs), undefined, `${lateMs} ms late`);
-  assert.equal(run(1, members, [macOf(2)])?.kind, "release");
+  assert.partialDeepStrictEqual(run(1, members, [macOf(2)]), { kind: "release", holder: 2 });
 });
 
 test("a holder keeps its address while a living member still answers for it", () => {

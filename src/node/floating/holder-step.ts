@@ -104,7 +104,8 @@ export type Action =
     }
   | { readonly kind: "set-term"; readonly term: number }
   | { readonly kind: "announce" }
-  | { readonly kind: "release"; readonly reason: string };
+  /** `holder`: the index of the node that has the address too. */
+  | { readonly kind: "release"; readonly reason: string; readonly holder: number | undefined };
 
 export interface Step {
   readonly state: HolderState;
@@ -238,7 +239,8 @@ function hold(before: HolderState, situation: Situation): Step {
   };
   const strangeMs = state.askedAt - (state.strangerSince ?? now);
   if (stranger !== undefined && strangeMs >= yieldMs(situation, stranger)) {
-    return release(state, `${stranger} has it too`);
+    const rival = election.contenders.find((other) => hasMAC(other, stranger));
+    return release(state, `${stranger} has it too`, rival);
   }
   const term = settledTerm(state, self.term ?? 0);
   if (term !== self.term) return { state, action: { kind: "set-term", term } };
@@ -280,7 +282,7 @@ function giveWay(before: HolderState, { self, now }: Situation, best: Contender)
     state.answers.some((mac) => hasMAC(best, mac)) ||
     now - outbidSince >= UNCONFIRMED_MS;
   return isConfirmed
-    ? release(state, "another node holds it")
+    ? release(state, "another node holds it", best)
     : { state, action: { kind: "probe" } };
 }
 
@@ -309,10 +311,14 @@ export function strangerOf({ answers }: HolderState, { contenders }: Election): 
   );
 }
 
-function release({ highestTerm, lastHolder }: HolderState, reason: string): Step {
+function release(
+  { highestTerm, lastHolder }: HolderState,
+  reason: string,
+  holder?: Contender,
+): Step {
   return {
     state: { ...INITIAL_STATE, highestTerm, lastHolder },
-    action: { kind: "release", reason },
+    action: { kind: "release", reason, holder: holder?.node.index },
   };
 }
 

@@ -14,7 +14,12 @@ export type HandoverCall =
   | { readonly step: "take"; readonly move: Takeover }
   /** Ends that call, and answers when the handover has ended. */
   | { readonly step: "held"; readonly failure?: string }
-  | { readonly step: "release"; readonly address: string; readonly cidr: string }
+  | {
+      readonly step: "release";
+      readonly address: string;
+      readonly cidr: string;
+      readonly holder: number | undefined;
+    }
   | { readonly step: "reset" };
 
 let handover: HostHandover | undefined;
@@ -51,9 +56,13 @@ export async function perform(
       else held.reject(new Error(call.failure));
       return await taking;
     case "release":
-      return await handover?.release(call.address, async () => {
-        await runTool("ip", ["address", "delete", call.cidr, "dev", "eth0"]);
-      });
+      return await handover?.release(
+        call.address,
+        async () => {
+          await runTool("ip", ["address", "delete", call.cidr, "dev", "eth0"]);
+        },
+        call.holder,
+      );
     case "reset":
       return await handover?.reset();
   }

@@ -32,8 +32,7 @@ export class Moves {
 
   /** Adds the address, and does to the client what an announcement does. */
   async hold(host: Host, address: string): Promise<void> {
-    const traits = isOfIPv6(address) ? ["nodad", "preferred_lft", "0"] : [];
-    await host.run("ip", "address", "add", cidrOf(address), "dev", "eth0", ...traits);
+    await add(host, address);
     const mac = (await host.run("cat", "/sys/class/net/eth0/address")).trim();
     await this.onClient(
       "ip",
@@ -58,7 +57,7 @@ export class Moves {
       });
       await meanwhile?.();
       await this.hold(to, address);
-      await Promise.all([to.handover({ step: "held" }), release(from, address)]);
+      await Promise.all([to.handover({ step: "held" }), release(from, address, to)]);
     }
   }
 
@@ -75,9 +74,21 @@ export class Moves {
     }
   }
 
+  /** The host is cut off, takes the addresses of the living holder, and gives way again. The client learns nothing. */
+  async takeInError(host: Host, holder: Host): Promise<void> {
+    await this.#lab.setConnected(host, false);
+    for (const address of FLOATING) {
+      const move = { address, from: holder.node.index, isPlanned: false };
+      await host.handover({ step: "take", move });
+      await add(host, address);
+      await host.handover({ step: "held" });
+    }
+    await this.reconnect(host, holder);
+  }
+
   /** The host gives way, and returns. */
-  async reconnect(host: Host): Promise<void> {
-    for (const address of FLOATING) await release(host, address);
+  async reconnect(host: Host, holder?: Host): Promise<void> {
+    for (const address of FLOATING) await release(host, address, holder);
     await this.#lab.setConnected(host, true);
   }
 
@@ -86,8 +97,18 @@ export class Moves {
   }
 }
 
-function release(host: Host, address: string): Promise<void> {
-  return host.handover({ step: "release", address, cidr: cidrOf(address) });
+async function add(host: Host, address: string): Promise<void> {
+  const traits = isOfIPv6(address) ? ["nodad", "preferred_lft", "0"] : [];
+  await host.run("ip", "address", "add", cidrOf(address), "dev", "eth0", ...traits);
+}
+
+function release(host: Host, address: string, holder?: Host): Promise<void> {
+  return host.handover({
+    step: "release",
+    address,
+    cidr: cidrOf(address),
+    holder: holder?.node.index,
+  });
 }
 
 function cidrOf(address: string): string {

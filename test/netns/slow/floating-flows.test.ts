@@ -104,6 +104,14 @@ for (const hook of ["newest", "none"] as const) {
       await survive();
     });
 
+    it("keeps all flows if a node that was cut off has taken the address, and gives way", async () => {
+      await openToAllTasks();
+      await floating.moves.takeInError(hosts[1], hosts[0]);
+      await survive();
+      await move(1);
+      await survive();
+    });
+
     it("resets a connection that ends on the old holder, which keeps no copy of the address", async () => {
       const [from] = hosts;
       await floating.serveOn(from, OWN_PORT);

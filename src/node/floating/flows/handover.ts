@@ -22,8 +22,9 @@ export interface FlowHandover {
   /**
    * Runs on a node that gives the address up, and calls `drop` once. `drop` removes the address. In a planned handover, the node
    * calls this after the new holder's claim, and keeps its gossip running until it resolves.
+   * `holder`: the index of the node that has the address now, if it is known.
    */
-  release(address: string, drop: () => Promise<void>): Promise<void>;
+  release(address: string, drop: () => Promise<void>, holder?: number): Promise<void>;
   /** The kernel's state stays, and expires by itself. */
   stop(): Promise<void>;
   /** Removes that state, when the node leaves the cluster. */

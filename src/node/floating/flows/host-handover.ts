@@ -1,4 +1,4 @@
-/** Handovers on a real kernel. It answers the requests of other nodes, and holds nothing between handovers. */
+/** Handovers on a real kernel. It leads those to this node, and answers the requests of other nodes. */
 import { randomInt } from "node:crypto";
 import { unreachable } from "../../../base/assert.ts";
 import { UnavailableError } from "../../../base/errors.ts";
@@ -25,6 +25,8 @@ export class HostHandover implements FlowHandover {
   readonly #oldHolder: OldHolder;
   /** Handovers to this node that are in progress, by address. They never reject. */
   readonly #arriving = new Map<string, Promise<unknown>>();
+  /** Handovers from a holder that seemed dead, by address. They can be undone until the next handover begins. */
+  readonly #unplanned = new Map<string, NewHolder>();
 
   constructor(components: TablesComponents, peers: FlowPeers) {
     const { clock, log } = components;
@@ -63,8 +65,11 @@ export class HostHandover implements FlowHandover {
     await work;
   }
 
-  release(address: string, drop: () => Promise<void>): Promise<void> {
-    return this.#oldHolder.release(address, drop);
+  async release(address: string, drop: () => Promise<void>, holder?: number): Promise<void> {
+    await this.#oldHolder.release(address, drop);
+    const taken = this.#unplanned.get(address);
+    this.#unplanned.delete(address);
+    if (taken !== undefined && taken.from === holder) await taken.undo(randomInt(2 ** 32));
   }
 
   async #takeOver(
@@ -72,6 +77,7 @@ export class HostHandover implements FlowHandover {
     hold: () => Promise<void>,
   ): Promise<void> {
     const to = this.#self()?.index;
+    this.#unplanned.delete(address);
     if (from === undefined || to === undefined || from === to) {
       this.#oldHolder.keepEntries(address);
       await this.#tables.endHandover(address).catch((error: unknown) => this.#warn(address, error));
@@ -80,10 +86,9 @@ export class HostHandover implements FlowHandover {
     await this.#oldHolder.forget(address);
     const here = this.#here({ id: randomInt(2 ** 32), address, from, to });
     const ask = (node: MeshNode, request: Request) => this.#ask(node, request);
-    await new NewHolder({ ask, mesh: this.#peers.mesh, log: this.#components.log }, here).takeOver(
-      isPlanned,
-      hold,
-    );
+    const taking = new NewHolder({ ask, mesh: this.#peers.mesh, log: this.#components.log }, here);
+    if (!isPlanned) this.#unplanned.set(address, taking);
+    await taking.takeOver(isPlanned, hold);
   }
 
   async #ask({ nodeID }: MeshNode, request: Request): Promise<Answer> {
@@ -105,6 +110,7 @@ export class HostHandover implements FlowHandover {
 
   async #answer({ kind, handover, flows, ticket }: Request): Promise<Answer> {
     const here = this.#here(handover);
+    if (handover.to !== here.self.index) this.#unplanned.delete(handover.address);
     switch (kind) {
       case "list":
         await this.#arriving.get(handover.address);

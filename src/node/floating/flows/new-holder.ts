@@ -53,6 +53,25 @@ export class NewHolder {
     this.#components.log.info("flows have followed the address", { address, moved });
   }
 
+  /** The index of the old holder. */
+  get from(): number {
+    return this.#here.handover.from;
+  }
+
+  /** The old holder was alive, and has kept the address and its entries. A handover with this ID returns the flows to its zone. */
+  async undo(id: number): Promise<void> {
+    const { handover, mesh } = this.#here;
+    const back = { ...handover, id, from: handover.to, to: handover.from };
+    await Promise.all(
+      mesh.nodes.map(async (node) => {
+        const flows = this.#inserted.get(node.index);
+        if (flows === undefined) return;
+        const request = { kind: "move", handover: back, flows, ticket: undefined } as const;
+        await this.#attempt(() => this.#components.ask(node, request), { node: node.nodeID });
+      }),
+    );
+  }
+
   /** New clients are waiting, so the address comes first. No node waits for another one's list. */
   async #afterDeath(hold: () => Promise<void>): Promise<void> {
     const { handover, mesh } = this.#here;
