@@ -10,8 +10,8 @@ import type { Mesh } from "../../../src/shared/mesh/mesh.ts";
 
 export type HandoverCall =
   | { readonly step: "mesh"; readonly nodeID: string; readonly mesh: Mesh }
-  /** Answers when the handover calls `hold`. */
-  | { readonly step: "take"; readonly move: Takeover }
+  /** Answers when the handover calls `hold`. The requests do not use the LAN, so only `isCutOff` lets them fail. */
+  | { readonly step: "take"; readonly move: Takeover; readonly isCutOff?: true }
   /** Ends that call, and answers when the handover has ended. */
   | { readonly step: "held"; readonly failure?: string }
   | {
@@ -25,6 +25,7 @@ export type HandoverCall =
 let handover: HostHandover | undefined;
 let mesh: Mesh | undefined;
 let held = Promise.withResolvers<void>();
+let isCutOff = false;
 let taking = Promise.resolve();
 
 /** `directory`: for the sockets of all hosts. */
@@ -42,6 +43,7 @@ export async function perform(
       );
       return;
     case "take":
+      isCutOff = call.isCutOff === true;
       return await new Promise((resolve, reject) => {
         held = Promise.withResolvers();
         const hold = () => {
@@ -73,7 +75,9 @@ function peersOf(nodeID: string, sockets: string): FlowPeers {
     nodeID,
     mesh: () => mesh,
     request: (to, payload) =>
-      buffer(connect({ path: sockets + to, allowHalfOpen: true }).end(payload)),
+      isCutOff
+        ? Promise.reject(new Error("cut off"))
+        : buffer(connect({ path: sockets + to, allowHalfOpen: true }).end(payload)),
     serve(answer) {
       const serve = async (socket: Socket) =>
         socket.end(await answer(await buffer(socket.iterator({ destroyOnReturn: false }))));

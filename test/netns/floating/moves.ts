@@ -79,7 +79,7 @@ export class Moves {
     await this.#lab.setConnected(host, false);
     for (const address of FLOATING) {
       const move = { address, from: holder.node.index, isPlanned: false };
-      await host.handover({ step: "take", move });
+      await host.handover({ step: "take", move, isCutOff: true });
       await add(host, address);
       await host.handover({ step: "held" });
     }

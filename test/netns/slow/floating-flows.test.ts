@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { after, afterEach, before, describe, it } from "node:test";
 import type { FlowReport } from "../../support/kept/client.ts";
+import { FLOW_KINDS, type FlowKind } from "../../support/kept/flows.ts";
 import { broken, flowsTo, type KeptClients } from "../../support/kept/kept-clients.ts";
 import { type Host, whyNot } from "../datapath/lab.ts";
 import { FloatingLab, PORT } from "../floating/floating-lab.ts";
@@ -104,8 +105,9 @@ for (const hook of ["newest", "none"] as const) {
       await survive();
     });
 
-    it("keeps all flows if a node that was cut off has taken the address, and gives way", async () => {
-      await openToAllTasks();
+    it("keeps the flows if a node that was cut off has taken the address, and gives way", async () => {
+      // Without flow offload, the holder's conntrack rejects a connection whose data has passed it by.
+      await openToAllTasks(hook === "none" ? ["idle", "datagrams"] : FLOW_KINDS);
       await floating.moves.takeInError(hosts[1], hosts[0]);
       await survive();
       await move(1);
@@ -139,11 +141,11 @@ for (const hook of ["newest", "none"] as const) {
       }
     });
 
-    async function openToAllTasks(): Promise<void> {
+    async function openToAllTasks(kinds: readonly FlowKind[] = FLOW_KINDS): Promise<void> {
       const seen = new Set<string>();
       // Each kind of flow has to reach each task in each family.
-      while (seen.size < 4 * 3 * FLOATING.length) {
-        const reports = await clients.open(flowsTo(FLOATING, PORT, 3));
+      while (seen.size < kinds.length * 3 * FLOATING.length) {
+        const reports = await clients.open(flowsTo(FLOATING, PORT, 3, kinds));
         for (const { kind, task, address } of reports) seen.add(`${kind} ${task} ${address}`);
       }
     }
