@@ -1,6 +1,6 @@
 # `make demo` and `make test` do their own set-up; everything else is in docs/internals/hacking.md.
 .DEFAULT_GOAL := help
-.PHONY: lint lint-lua types help setup service deps build deb rpm tarball release demo test test-slow hosts release-check machines check sim sim-gossip lab bench kernel soak chaos migration clean
+.PHONY: lint lint-lua types help setup service deps build deb rpm tarball release cluster demo test test-slow hosts release-check machines check sim sim-gossip lab bench kernel soak chaos migration clean
 
 # The Node.js that the project pins, and its tools; a shell that became root by su lacks the system's.
 export PATH := $(CURDIR)/node_modules/.bin:$(PATH):/usr/sbin:/sbin
@@ -37,6 +37,16 @@ tarball: deps ## dist/weft-VERSION-ARCH.tar.gz, for other systems with systemd
 
 release: deps ## all these packages in dist/, with checksums, the bundled components and this version's notes
 	@packaging/release.sh dist $(ARCH)
+
+# The directory has only this checkout's packages, because `weft setup` takes the newest ones.
+cluster: ## install or upgrade Weft over SSH: make cluster HOSTS='root@n1 root@n2 root@n3' SETUP=--dry-run
+	$(if $(HOSTS),,$(error name the hosts: make cluster HOSTS='root@n1 root@n2 root@n3'))
+	$(if $(filter Linux,$(shell uname -s)),,$(error the build needs Linux: run this in a clone on one of the hosts, after 'ssh -A'))
+	@scripts/setup.sh deps
+	@rm -rf dist/cluster
+	@packaging/debian/build.sh dist/cluster $(ARCH)
+	@! command -v rpmbuild >/dev/null || packaging/rpm/build.sh dist/cluster $(ARCH)
+	@set -f; bin/weft setup --package dist/cluster $$SETUP -- $$HOSTS
 
 demo: setup ## three hosts form a cluster, publish a service, and every host answers (root)
 	@bin/weft demo

@@ -43,7 +43,7 @@ const ORDERS: Readonly<Record<string, readonly (readonly string[])[]>> = {
     ["*"],
   ],
   "src/daemon": [["api"], ["*"]],
-  "src/commands": [["compose", "doctor", "ui", "volume-move"], ["import"], ["cli"]],
+  "src/commands": [["compose", "doctor", "ui", "volume-move"], ["import", "setup"], ["cli"]],
 };
 
 /** Folders that files outside may import only through one file. */

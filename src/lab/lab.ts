@@ -30,6 +30,8 @@ export interface LabInit {
   readonly engines?: Engines;
   /** Whether the hosts are fresh systems of these releases that can boot, and see none of this machine's files. */
   readonly isFresh?: boolean;
+  /** Further packages in the systems of `releases`. */
+  readonly including?: readonly string[];
   /** Whether each host has a user namespace, as an unprivileged LXC container does. */
   readonly isUnprivileged?: boolean;
   /** Whether each host's Docker Engine is started; true by default. */
@@ -75,8 +77,9 @@ export class Lab implements AsyncDisposable {
     await requireLab({ engine: init.engine ?? true });
     sweep();
     const roots = await Promise.all(
-      init.releases?.map((release) => rootOf(release, { isFresh: init.isFresh === true })) ??
-        releasesAskedFor().map((release) => rootOf(release, { hasTestPrograms: true })),
+      init.releases?.map((release) =>
+        rootOf(release, { isFresh: init.isFresh === true, including: init.including ?? [] }),
+      ) ?? releasesAskedFor().map((release) => rootOf(release, { hasTestPrograms: true })),
     );
     const newEngines = await enginesInTurn(init.engines);
     const directories = makeDirectories();

@@ -50,7 +50,7 @@ function filesOf({ name, ip, authorizedKey }: Identity): Readonly<Record<string,
     "etc/resolv.conf": `nameserver ${ROUTER_IPV4}`,
     "etc/fstab": "/dev/vda / ext4 defaults 0 1",
     "etc/systemd/network/lan.network": `[Match]\nDriver=virtio_net\n[Network]\nAddress=${ip}/24\nGateway=${ROUTER_IPV4}`,
-    "etc/apt/apt.conf": "APT::Get::Assume-Yes true;",
+    "etc/apt/apt.conf": "Acquire::Retries 0;",
     "root/.ssh/authorized_keys": authorizedKey,
   };
 }

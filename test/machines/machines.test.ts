@@ -1,7 +1,6 @@
 /** `make machines`: the Debian package on two emulated machines. Each test builds on the ones before it. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { basename } from "node:path";
 import { after, before, test } from "node:test";
 import { imageArchive, parseAnswer } from "../../src/lab/images.ts";
 import { Lab } from "../../src/lab/lab.ts";
@@ -10,8 +9,9 @@ import { TIED } from "../../src/lab/namespaces.ts";
 import { Service } from "../../src/lab/process.ts";
 import { until } from "../../src/lab/until.ts";
 import { captured, TEXT } from "../kernel/members.ts";
-import { buildPackage, installCommands } from "../release/debian-packages.ts";
+import { buildPackage } from "../release/debian-packages.ts";
 import { InstalledCluster, SLEEP } from "../release/installed-cluster.ts";
+import { Workstation } from "../release/workstation.ts";
 import { EmulatedMachine } from "./emulated-machine.ts";
 
 const FLOATING = lanAddress(50).ipv4;
@@ -35,11 +35,14 @@ after(async () => {
   await lab?.[Symbol.asyncDispose]();
 });
 
-test("the README's commands install Weft and form a cluster", async (t) => {
-  const { n1, hosts } = cluster;
-  await Promise.all(hosts.map(install));
-  await n1.sh(`docker swarm init --advertise-addr ${n1.ip}`);
-  await cluster.join();
+test("weft setup installs Weft and forms a cluster", async (t) => {
+  const { n1, n2, hosts, client } = cluster;
+  const user = await Workstation.create(client, file);
+  await user.keep("dist", file);
+  for (const machine of hosts) await user.meet(machine);
+  const { code, stdout, stderr } = await user.setup(`root@${n1.ip} root@${n2.ip} --package dist`);
+  assert.equal(code, 0, stdout + stderr);
+  await Promise.all(hosts.map(loadImages));
   t.diagnostic(await n1.sh("uname -sr; dockerd --version"));
 });
 
@@ -86,9 +89,7 @@ test("the manager loses its power, and keeps its last write", async () => {
   assert.equal(await n1.sh("docker config ls --quiet"), id);
 });
 
-async function install(machine: EmulatedMachine): Promise<void> {
-  await machine.copy(file, basename(file));
-  await machine.sh(installCommands(file).join("\n"));
+async function loadImages(machine: EmulatedMachine): Promise<void> {
   for (const image of ["nginx", "busybox"] as const)
     await machine.sh("docker load", { stdin: readFileSync(await imageArchive(image)) });
 }

@@ -34,11 +34,12 @@ export async function buildEarlierPackage(present: string, directory: string): P
   return writtenFile(await runOk(build, { env, timeoutMs: BUILD_MS }));
 }
 
-/** The README's commands for a package in the working directory. The first one is apt's. */
+/** The manual's commands for a package in the working directory. The first one is apt's. */
 export function installCommands(file: string): readonly string[] {
-  const readme = readFileSync(join(REPOSITORY, "README.md"), "utf8");
-  const block = /^ {4}apt install \.\/weft_.*\n(?: {4}.*\n)*/m.exec(readme)?.[0] ?? assert.fail();
-  return block.replace(/weft_VERSION_\w+\.deb/, basename(file)).split("\n");
+  const page = readFileSync(join(REPOSITORY, "docs/start/by-hand.md"), "utf8");
+  const commands =
+    page.match(/(?<=^n1# )(apt install|weft docker-socket|weft doctor).*/gm) ?? assert.fail();
+  return commands.map((command) => command.replace(/weft_VERSION_\w+\.deb/, basename(file)));
 }
 
 function writtenFile(output: string): string {

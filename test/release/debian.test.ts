@@ -102,7 +102,7 @@ function tests(release: Release): void {
   });
   after(() => lab?.[Symbol.asyncDispose]());
 
-  it(`installs by the README's commands, and forms a cluster with ${EARLIER.version}`, async () => {
+  it(`installs by the manual's commands, and forms a cluster with ${EARLIER.version}`, async () => {
     const { n1, n2 } = cluster;
     await n1.sh(EARLIER_UNITS);
     await Promise.all([install(n1, present), install(n2, earlier, present)]);
@@ -196,7 +196,7 @@ async function buildPackages() {
   return { present, earlier: await buildEarlierPackage(present, work) };
 }
 
-/** Runs the README's commands for each host with this package, and loads the tests' images. */
+/** Runs the manual's commands for each host with this package, and loads the tests' images. */
 async function install(host: BootedHost, file: string, next?: string): Promise<void> {
   const [apt = "", ...others] = installCommands(file);
   await host.sh(

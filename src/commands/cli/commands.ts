@@ -34,6 +34,7 @@ const GROUPS: Readonly<Record<string, Loaders>> = {
     encryption: async () => (await import("./reports/encryption.ts")).encryptionCommand,
   },
   Installation: {
+    setup: async () => (await import("./setup.ts")).setupCommand,
     "docker-socket": async () => (await import("./docker-socket.ts")).dockerSocketCommand,
     import: async () => (await import("./import.ts")).importCommand,
     demo: async () => (await import("./demo.ts")).demoCommand,

@@ -81,5 +81,6 @@ test("each action of each command with --dry-run is tried", async () => {
       return words.length === 0 ? name : words.map((word) => `${name} ${word}`);
     });
   const tried = [...READING, ...REFUSED].map((line) => /^\w+( [a-z]+)?/.exec(line)?.[0]);
-  assert.deepEqual(new Set(actions), new Set(tried));
+  // `weft setup` asks no daemon. set-up-cluster.test.ts has its dry run.
+  assert.deepEqual(new Set(actions), new Set([...tried, "setup"]));
 });

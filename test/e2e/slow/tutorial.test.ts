@@ -63,10 +63,12 @@ describe("the manual's tutorial", {
   after(() => swarm?.[Symbol.asyncDispose]());
 
   it("makes a cluster of three managers", async () => {
-    // `make release-check` builds and installs the package.
-    await new Guide("start/install.md", swarm.lab, { skip: /^(make|apt) / }).finish();
+    // `make release-check` installs the package, and compares the output of `weft setup`.
+    const skip = /^(make|apt) /;
     const TOKEN = () => swarm.docker("swarm", "join-token", "-q", "worker");
-    await new Guide("start/first-cluster.md", swarm.lab, { replace: { TOKEN } }).finish();
+    await new Guide("start/by-hand.md", swarm.lab, { skip, replace: { TOKEN } }).finish();
+    await new Guide("start/install.md", swarm.lab, { skip }).finish();
+    await new Guide("start/first-cluster.md", swarm.lab).finish();
   });
 
   it("deploys an app with a database and HTTPS", async () => {
