@@ -17,6 +17,7 @@ import {
   type TaskAssignment,
   type VolumeAssignment,
 } from "../../shared/protocol/assignment.ts";
+import { findCluster } from "../store/queries/finders.ts";
 import type { Snapshot } from "../store/store.ts";
 import { guarded, type OnDamage } from "./damaged-objects.ts";
 import type { LastTasks } from "./mesh/endpoint-state.ts";
@@ -41,6 +42,7 @@ export function assignmentsOfNode(
   leaving: LeavingTasks,
 ): ReadonlyMap<string, TaskAssignment> {
   const assignments = new Map<string, TaskAssignment>();
+  const logDriver = findCluster(snapshot)?.spec.taskDefaults.logDriver;
   for (const task of snapshot.tasksOfNode(nodeID)) {
     guarded(leaving.onDamage, `task ${task.id}`, undefined, () => {
       if (!isTaskStateAtLeast(task.status.state, "assigned")) return;
@@ -48,13 +50,21 @@ export function assignmentsOfNode(
       const desiredState = allowedState(task, leaving);
       const volumes = volumesOf(snapshot, task);
       assignments.set(task.id, {
-        task: desiredState === task.desiredState ? task : { ...task, desiredState },
+        task: withLogDriver(
+          desiredState === task.desiredState ? task : { ...task, desiredState },
+          logDriver,
+        ),
         ...defined({ registryAuth }),
         ...present({ isLast: leaving.last.has(task.id), volumes }),
       });
     });
   }
   return assignments;
+}
+
+/** Adds the cluster's default. A stored task lacks it, so a new default replaces no task and applies to new containers. */
+function withLogDriver(task: Task, logDriver: Task["spec"]["logDriver"]): Task {
+  return logDriver === undefined ? task : { ...task, spec: { logDriver, ...task.spec } };
 }
 
 /**
