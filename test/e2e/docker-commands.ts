@@ -101,6 +101,12 @@ export function dockerCommands(host: () => Host): void {
       }
     });
 
+    test("an image is saved and loaded by HTTP/2", async () => {
+      const curl = "curl -fsS --http2-prior-knowledge --unix-socket /run/weft.sock";
+      const line = `${curl} http://weft/images/busybox/get | ${curl} --data-binary @- -H Content-Type:application/x-tar http://weft/images/load`;
+      assert.match(await host().execOk(["sh", "-c", line]), /Loaded image: busybox/);
+    });
+
     for (const [cli, buildkit] of BUILDS) {
       test(`build by ${cli} makes an image that runs, with DOCKER_BUILDKIT=${buildkit}`, async () => {
         const dir = `/tmp/context-${buildkit}`;

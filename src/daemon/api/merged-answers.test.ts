@@ -81,6 +81,18 @@ describe("what is merged", () => {
       ["service create", "service remove", "container start"],
     );
     assert.deepEqual(events[0]?.["Actor"], { ID: "s1", Attributes: { name: "web" } });
+    for (const [Accept, type, start] of [
+      ["*/*", "application/json", ""],
+      ["application/jsonl, application/json-seq", "application/jsonl", ""],
+      ["application/json-seq;q=0.5, application/x-ndjson", "application/x-ndjson", ""],
+      ["text/html, application/json-seq", "application/json-seq", "\u001e"],
+    ] as const) {
+      const { headers, text } = await ask(api.host, url, { headers: { Accept } });
+      assert.deepEqual(
+        [headers["content-type"], text],
+        [type, lines.map((line) => `${start}${line}\n`).join("")],
+      );
+    }
     const early = '{"Type":"image","Action":"pull","timeNano":1}';
     api.engine.answers.set(`GET ${url}`, [200, `${early}\n${local}\n`]);
     assert.deepEqual((await ask(api.host, url)).text.trim().split("\n"), [early, ...lines]);

@@ -38,7 +38,10 @@ export const backupCommand: Command = {
   ],
   options: OPTIONS,
   exitStatuses: { 0: "the backup is complete", 1: "there is no new backup, or FILE is damaged" },
-  examples: ["weft backup cluster.tar", "(umask 077; ssh root@n1 weft backup - > cluster.tar)"],
+  examples: [
+    "weft backup cluster.backup",
+    "(umask 077; ssh root@n1 weft backup - > cluster.backup)",
+  ],
   async run(words) {
     const { operands, flags } = splitWords(OPTIONS, words);
     const options = readHostOptions(OPTIONS, flags);

@@ -29,6 +29,7 @@ import { checkSequence } from "../request/sequence.ts";
 import { encodeCluster, separateSigningMaterial } from "../wire/cluster.ts";
 import { initRequest, joinRequest, unlockRequest } from "../wire/swarm-requests.ts";
 import { leaveWarning } from "./manager-quorum.ts";
+import { unappliedSettings } from "./swarm-warnings.ts";
 
 /** A smaller network has no room for a task beside its gateway. */
 const SUBNET_SIZE_MAX = 29;
@@ -38,7 +39,11 @@ const NANOSECONDS_PER_HOUR = 3_600_000_000_000;
 export function inspectSwarm(call: ApiCall): Answer {
   const cluster = requireCluster(requireManager(call.context).store.view());
   const { worker, manager } = cluster.joinTokens;
-  const body = { ...encodeCluster(cluster), JoinTokens: { Worker: worker, Manager: manager } };
+  const body = {
+    ...encodeCluster(cluster),
+    DefaultAddrPool: cluster.defaultAddrPool,
+    JoinTokens: { Worker: worker, Manager: manager },
+  };
   return { status: 200, body };
 }
 
@@ -60,11 +65,19 @@ export async function postSwarmInit(call: ApiCall): Promise<Answer> {
   }
   const autoLockManagers =
     request.autoLockManagers === true || spec.encryptionConfig.autoLockManagers;
-  const complete = { ...spec, encryptionConfig: { autoLockManagers } };
-  return {
-    status: 200,
-    body: await call.context.backend.life.init({ ...request, spec: complete }),
-  };
+  const complete = { ...request, spec: { ...spec, encryptionConfig: { autoLockManagers } } };
+  const nodeID = await call.context.backend.life.init(complete);
+  if (request.forceNewCluster) warnOfKeptSettings(call, complete);
+  return { status: 200, body: nodeID };
+}
+
+function warnOfKeptSettings({ context }: ApiCall, request: InitRequest): void {
+  const [cluster] = context.backend.manager()?.store.view().list("cluster") ?? [];
+  const settings = cluster === undefined ? "" : unappliedSettings(request, cluster).join(" ");
+  if (settings === "") return;
+  context.log.warn("settings have no effect with --force-new-cluster: see docker swarm update", {
+    settings,
+  });
 }
 
 function prefixLengthOf(pool: string): number {

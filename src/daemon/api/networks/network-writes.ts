@@ -40,9 +40,9 @@ import type { NetworkCreateRequest } from "../wire/network-create.ts";
 import { networkUsers } from "./network-users.ts";
 
 /** Drivers of the Engine that connect only the containers of one host. */
-const LOCAL_DRIVERS = ["bridge", "host", "macvlan", "ipvlan"];
-const VNI_OPTION = "com.docker.network.driver.overlay.vxlanid_list";
-const IPV4_OPTION = "com.docker.network.enable_ipv4";
+export const LOCAL_DRIVERS = ["bridge", "host", "macvlan", "ipvlan"];
+export const VNI_OPTION = "com.docker.network.driver.overlay.vxlanid_list";
+export const IPV4_OPTION = "com.docker.network.enable_ipv4";
 
 /** Checks a request without the rest of the cluster. */
 export function validateNetwork(request: NetworkCreateRequest): void {

@@ -47,7 +47,14 @@ import {
 } from "./details.ts";
 import { withoutGateway } from "./gateway-network.ts";
 import { networkUsers } from "./network-users.ts";
-import { createNetwork, nameTaken, removeNetwork, validateNetwork } from "./network-writes.ts";
+import { networkWarnings } from "./network-warnings.ts";
+import {
+  createNetwork,
+  LOCAL_DRIVERS,
+  nameTaken,
+  removeNetwork,
+  validateNetwork,
+} from "./network-writes.ts";
 
 /** The first API version whose networks have a `Status`. */
 const STATUS_SINCE = 52;
@@ -248,7 +255,8 @@ export async function postNetwork(call: ApiCall): Promise<Answer> {
   const isClusters = request.driver === "overlay" || request.scope === "swarm";
   if (!isClusters || request.configOnly) {
     if (request.ingress) throw new InvalidParameterError(INGRESS_IS_GLOBAL);
-    return await passOn(call, { body });
+    const isBuiltIn = ["", "null", ...LOCAL_DRIVERS].includes(request.driver);
+    return await (isBuiltIn ? passOn(call, { body }) : createWithPlugin(call, request, body));
   }
   const manager = requireManager(call.context);
   if (request.ingress && request.driver !== "overlay") throw new ForbiddenError(INGRESS_IS_GLOBAL);
@@ -258,7 +266,40 @@ export async function postNetwork(call: ApiCall): Promise<Answer> {
   validateNetwork(request);
   await checkLocalNames(call, request.name);
   const id = await manager.store.update((tx) => addNetwork(tx, manager, request));
-  return { status: 201, body: { Id: id, Warning: "" } };
+  return {
+    status: 201,
+    body: { Id: id, Warning: logged(call, request, networkWarnings(request)) },
+  };
+}
+
+/** Docker gives a network of a plugin with global scope to the swarm, or refuses it. Here it belongs to the Engine. */
+async function createWithPlugin(
+  call: ApiCall,
+  request: NetworkCreateRequest,
+  body: Buffer,
+): Promise<Answer> {
+  const answer = await call.context.engine.ask("POST", call.url, call.signal, jsonOf({ body }));
+  const created = answer.status === 201 ? await engineNetwork(call, request.name) : undefined;
+  if (created?.described.raw["Scope"] !== "global")
+    return { status: answer.status, body: jsonOf(answer) };
+  const warning =
+    "only this host's Engine has the network, so services cannot use it: use the driver overlay for them";
+  return {
+    status: 201,
+    body: { ...recordOf(jsonOf(answer)), Warning: logged(call, request, [warning]) },
+  };
+}
+
+/** The answer's `Warning`. The log has it too, because Docker's CLI does not print it. */
+function logged(
+  { context }: ApiCall,
+  { name }: NetworkCreateRequest,
+  warnings: readonly string[],
+): string {
+  const warning = warnings.join("; ");
+  if (warning !== "")
+    context.log.warn("a network differs from its request", { network: name, warning });
+  return warning;
 }
 
 /** Returns the new network's ID. */

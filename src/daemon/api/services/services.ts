@@ -50,7 +50,7 @@ import {
   type ServiceWrite,
   updateService,
 } from "./service-writes.ts";
-import { validateServiceSpec } from "./spec.ts";
+import { nameServerWarnings, olderNetworksWarnings, validateServiceSpec } from "./spec.ts";
 
 const FILTERS = ["name", "id", "label", "mode", "runtime"];
 
@@ -183,6 +183,8 @@ function warningsOf(spec: ServiceSpec, nodes: readonly Node[]): readonly string[
   ]);
   const warnings = [
     ...labelWarnings,
+    ...nameServerWarnings(spec),
+    ...olderNetworksWarnings(spec),
     ...serviceLabelProblems(spec),
     ...balanceWarnings(spec, nodes),
     ...hostNetworkWarnings(spec),

@@ -4,8 +4,10 @@
  * accepted here, and the service's tasks show why they cannot run.
  */
 
+import { isIP } from "node:net";
 import { InvalidParameterError, SystemError } from "../../../base/errors.ts";
 import { NANOSECONDS_PER_MILLISECOND } from "../../../base/text/duration.ts";
+import { shortList } from "../../../base/text/short-list.ts";
 import { TASKS_MAX } from "../../../shared/cluster/labels/scale-values.ts";
 import { parseConstraints } from "../../../shared/cluster/nodes/constraints.ts";
 import {
@@ -44,6 +46,21 @@ export function validateServiceSpec(spec: ServiceSpec): void {
   validateTask(spec.taskTemplate, spec.labels);
   if (spec.updateConfig !== undefined) validateUpdate(spec.updateConfig);
   if (spec.endpointSpec !== undefined) validateEndpoint(spec.endpointSpec);
+}
+
+/** Docker 29 refuses such a service. Older versions accept it. */
+export function nameServerWarnings({ taskTemplate }: ServiceSpec): readonly string[] {
+  const { nameservers = [] } = taskTemplate.containerSpec.dnsConfig ?? {};
+  const wrong = nameservers.filter((server) => isIP(server) === 0);
+  return wrong.length === 0
+    ? []
+    : [`tasks cannot use a name server that is no IP address: replace ${shortList(wrong)}`];
+}
+
+/** Nodes read a network's options only from the task's own spec. */
+export function olderNetworksWarnings({ networks = [] }: ServiceSpec): readonly string[] {
+  if (networks.every(({ driverOpts }) => driverOpts === undefined)) return [];
+  return ["DriverOpts have no effect in the deprecated field Networks: use TaskTemplate.Networks"];
 }
 
 /** The ports for which the user has chosen a published port. */

@@ -7,6 +7,7 @@ import { PlaceholderNetworks } from "../networks/placeholder-networks.ts";
 import type { Answer, ApiCall } from "../request/call.ts";
 import { Filters, readFilters } from "../request/filters.ts";
 import type { ClusterEvent } from "./cluster-events.ts";
+import { framed, streamTypeOf } from "./stream-type.ts";
 
 /** The connection of a client that is further behind is closed. */
 const MAX_BACKLOG_BYTES = 1024 * 1024;
@@ -35,7 +36,8 @@ export async function streamEvents(call: ApiCall): Promise<Answer> {
     await pipeline(local, call.response);
     return undefined;
   }
-  call.response.writeHead(200, { "Content-Type": "application/json" });
+  const type = streamTypeOf(call.request.headers.accept);
+  call.response.writeHead(200, { "Content-Type": type });
   call.response.flushHeaders();
   const matches = matcherOf(call.query);
   const isOfThePast = Boolean(call.query.get("since") || call.query.get("until"));
@@ -48,12 +50,15 @@ export async function streamEvents(call: ApiCall): Promise<Answer> {
       .join("");
   };
   const rewrite = rewriterOf(call, placeholders);
-  const lines = new WholeLines((line) => pastUntil(timeOf(line)) + rewrite(line), pastUntil);
+  const lines = new WholeLines(
+    (line) => framed(type, pastUntil(timeOf(line)) + rewrite(line)),
+    () => framed(type, pastUntil()),
+  );
   const tell = (event?: ClusterEvent) => {
     const output = pastUntil() + (event && matches(event) ? lineOf(event) : "");
     if (output === "") return;
     if (lines.readableLength > MAX_BACKLOG_BYTES) lines.destroy();
-    else lines.push(output, "latin1");
+    else lines.push(framed(type, output), "latin1");
   };
   const timer = clock.timer("past events", ENGINES_PAST_MS, () => tell());
   const unsubscribe = events.subscribe(tell);

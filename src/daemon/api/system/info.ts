@@ -7,6 +7,7 @@ import { findCluster } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import { warningText } from "../../../shared/cluster/nodes/manager-warning.ts";
 import { decodeInfo } from "../../../shared/docker/engine-objects.ts";
+import { raftWarnings } from "../cluster/swarm-warnings.ts";
 import { jsonOf } from "../engine/engine.ts";
 import type { NodeBackend } from "../request/backend.ts";
 import type { Answer, ApiCall } from "../request/call.ts";
@@ -87,6 +88,7 @@ function encodeSwarm(backend: NodeBackend) {
   const warnings = [
     ...(status.warnings ?? []).map((warning) => `WARNING: ${warningText(warning)}`),
     ...(snapshot !== undefined && countManagers(snapshot) === 2 ? [TWO_MANAGERS] : []),
+    ...(snapshot?.list("cluster").flatMap(({ spec }) => raftWarnings(spec)) ?? []),
     ...(snapshot?.list("node").flatMap((node) => drainWarningOf(snapshot, node) ?? []) ?? []).map(
       (text) => `WARNING: ${text}`,
     ),

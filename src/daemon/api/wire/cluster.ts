@@ -29,6 +29,7 @@ export function encodeCluster(cluster: Cluster) {
     Spec: clusterSpec.encode(cluster.spec),
     TLSInfo: encodeTlsInfo(cluster.rootCACertificate, cluster.rootRotation?.certificate),
     RootRotationInProgress: cluster.rootRotation !== undefined,
+    // As in Docker after an init by CLI 29, so that `docker info` names only a pool that was chosen.
     DefaultAddrPool: isDefaultPool(cluster.defaultAddrPool) ? null : cluster.defaultAddrPool,
     SubnetSize: cluster.subnetSize,
     DataPathPort: cluster.dataPathPort,

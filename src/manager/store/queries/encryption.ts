@@ -4,7 +4,7 @@ import type { Cluster, Network, NetworkSpec, Node } from "../../../shared/cluste
 import type { Snapshot } from "../store.ts";
 
 /** Docker's driver option. Its value does not matter, except "false". */
-const ENCRYPTED_OPTION = "encrypted";
+export const ENCRYPTED_OPTION = "encrypted";
 
 export function isEncrypted({ driverOptions }: Pick<NetworkSpec, "driverOptions">): boolean {
   const value = driverOptions[ENCRYPTED_OPTION];
