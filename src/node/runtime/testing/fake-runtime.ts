@@ -78,6 +78,7 @@ export class FakeRuntime implements Runtime {
   readonly containers = new Map<string, FakeContainer>();
   readonly networks = new Map<string, { subnet: string; ours: boolean }>();
   readonly #volumes = new Set<string>();
+  resources: RuntimeDescription["resources"] = { nanoCPUs: 2_000_000_000, memoryBytes: 2 ** 31 };
   /** The managed plugins. Tests replace the list. */
   plugins: RuntimeDescription["engine"]["plugins"] = [];
   /** How pulls of images on the node fail. */
@@ -106,7 +107,7 @@ export class FakeRuntime implements Runtime {
     return {
       hostname: "fake",
       platform: { architecture: "x86_64", os: "linux" },
-      resources: { nanoCPUs: 2_000_000_000, memoryBytes: 2 ** 31 },
+      resources: this.resources,
       engine: { engineVersion: "fake", labels: {}, plugins: this.plugins },
       ...present({ keepsContainers: this.#keepsContainers }),
     };

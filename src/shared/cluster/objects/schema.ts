@@ -17,6 +17,8 @@ export interface At {
 export interface Codec<T> {
   /** Go's name for the type, as its errors print it. */
   readonly goType: string;
+  /** The fields of a struct, or of the structs in a list. */
+  readonly fields?: readonly Field<unknown>[] | undefined;
   decode(value: unknown, at: At): T;
   encode(value: T): unknown;
 }
@@ -29,6 +31,7 @@ export type Decoded<Of> = Of extends Codec<infer T> ? T : never;
  */
 export interface Field<T> {
   readonly wire: string;
+  readonly fields?: Codec<T>["fields"];
   read(value: unknown, at: At): T;
   write(value: T | undefined): unknown;
 }
@@ -112,6 +115,7 @@ export function list<T>(item: Codec<T>): Codec<readonly T[]> {
   const goType = `[]${item.goType}`;
   return {
     goType,
+    fields: item.fields,
     encode: (values) => values.map((value) => item.encode(value)),
     decode(value, at) {
       if (value === null || value === undefined) return [];
@@ -144,6 +148,7 @@ export function struct<Of extends Fields>(goType: string, fields: Of): Codec<Fla
   const name = goType.slice(goType.lastIndexOf(".") + 1);
   return {
     goType,
+    fields: Object.values(fields),
     encode(value) {
       const source = value as Readonly<Record<string, unknown>>;
       // A plain loop, because lists may have ten thousand tasks.
@@ -189,6 +194,7 @@ export function marker(goType: string): Codec<Readonly<Record<string, never>>> {
 export function required<T>(wire: string, codec: Codec<T>, fallback: NoInfer<T>): Field<T> {
   return {
     wire,
+    fields: codec.fields,
     read: (value, at) => (isAbsent(value) ? fallback : codec.decode(value, at)),
     write: (value) => codec.encode(value ?? fallback),
   };
@@ -214,6 +220,7 @@ export function omittedWhenEmpty<T>(wire: string, codec: Codec<T>, fallback: NoI
 export function optional<T>(wire: string, codec: Codec<T>): Field<T | undefined> {
   return {
     wire,
+    fields: codec.fields,
     read: (value, at) => (isAbsent(value) ? undefined : codec.decode(value, at)),
     write: (value) => (value === undefined ? undefined : codec.encode(value)),
   };
@@ -224,6 +231,7 @@ export function unlessEmpty<T>(wire: string, codec: Codec<T>): Field<T | undefin
   const field = optional(wire, codec);
   return {
     wire,
+    fields: codec.fields,
     read: (value, at) => nonEmpty(field.read(value, at)),
     write: (value) => nonEmpty(field.write(value)),
   };

@@ -32,6 +32,7 @@ export interface FakeCSIPluginInit {
   readonly nodeID: string;
   /** Segments of the node's topology. New volumes have the topology that was asked for. */
   readonly topology?: Readonly<Record<string, string>>;
+  readonly onCreate?: (request: CreateVolumeRequest) => void;
   readonly maxVolumesPerNode?: number;
   /** Mounts a directory of the storage at a path, or makes it reachable there in another way. */
   readonly mount: (source: string, target: string) => Promise<void>;
@@ -106,8 +107,9 @@ export class FakeCSIPlugin implements AsyncDisposable {
           rpc(ControllerServiceCapability_RPC_Type.PUBLISH_UNPUBLISH_VOLUME),
         ],
       }),
-      createVolume: async ({ name, ...request }: CreateVolumeRequest) => {
-        const volumeId = `vol-${name}`;
+      createVolume: async (request: CreateVolumeRequest) => {
+        this.#init.onCreate?.(request);
+        const volumeId = `vol-${request.name}`;
         await mkdir(join(storage, volumeId), { recursive: true });
         return {
           volume: {

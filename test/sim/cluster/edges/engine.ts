@@ -10,6 +10,7 @@ import {
   type FakeOperation,
   FakeRuntime,
 } from "../../../../src/node/runtime/testing/fake-runtime.ts";
+import type { LocalNetwork } from "../../../../src/shared/cluster/objects.ts";
 import { TASK_LINK_PREFIX } from "../../../../src/shared/mesh/kernel-names.ts";
 import * as net from "../platform/net.ts";
 import { duration, fork } from "../world/chance.ts";
@@ -74,6 +75,11 @@ export class Engine extends FakeRuntime {
   override async ensureNetwork(network: RuntimeNetwork): Promise<void> {
     await super.ensureNetwork(network);
     this.#vnis.set(network.name, network.overlay?.vni);
+  }
+
+  override async ensureLocalNetwork(network: LocalNetwork): Promise<void> {
+    await super.ensureLocalNetwork(network);
+    currentProcess().note(`local network ${JSON.stringify(network)}`);
   }
 
   override async start(containerID: string): Promise<void> {

@@ -37,7 +37,7 @@ export const open = later((path: string, flags?: string, mode?: number) => {
     writeFile: later((data: string | Uint8Array) => fs.writeFileSync(file, data)),
     chmod: later((bits: number) => fs.fchmodSync(file, bits)),
     // The disk has no owners.
-    chown: async () => {},
+    chown: async (uid: number, gid: number) => currentProcess().note(`chown ${uid}:${gid} ${path}`),
     sync,
     datasync: sync,
     close: async () => {},
