@@ -298,6 +298,8 @@ function passAnswer(
   // A followed log may have no lines for hours, and its reader waits for the headers.
   response.flushHeaders();
   answer.pipe(response);
+  // Node.js keeps the connection of an answer that has arrived whole until it is read, even for a destroyed request.
+  response.once("close", () => answer.resume());
   // An incomplete answer must end with an error, or the client would accept half a file.
   answer.once("error", () => response.destroy());
   answer.once("aborted", () => response.destroy());

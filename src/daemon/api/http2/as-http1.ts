@@ -25,6 +25,7 @@ export function answerAsHttp1(
   });
   stream.once("close", () => server.destroy());
   server.once("close", () => client.destroy());
+  client.once("close", () => server.destroy());
   outgoing.on("error", (error) => {
     if (!stream.headersSent) stream.destroy(error);
   });

@@ -13,6 +13,7 @@ import { createConnection, type Socket } from "node:net";
 import { type Duplex, duplexPair } from "node:stream";
 import { text } from "node:stream/consumers";
 import { type TestContext, test } from "node:test";
+import { setImmediate as turn } from "node:timers/promises";
 import { createLogger } from "../../../base/logger.ts";
 import { ask } from "../testing/fake-engine-api.ts";
 import { LoopbackApi, type LoopbackApiInit } from "../testing/loopback-api.ts";
@@ -168,6 +169,24 @@ test("an answer arrives as it is written, and fails if the Engine cuts it", asyn
   assert.equal(String(await once(stream, "data")), "half");
   response.destroy();
   await assert.rejects(text(stream), /INTERNAL_ERROR/);
+});
+
+test("a client that leaves with an unread answer leaves no connection to the Engine", async (context) => {
+  const { api, dial } = await start(context);
+  api.engine.server.keepAliveTimeout = 0;
+  // At one of these sizes, the whole answer is in Weft's buffers.
+  for (let size = 150_000; size <= 400_000; size += 25_000) {
+    const socket = dial();
+    sessionOn(socket)
+      .request({ ":path": "/images/get" })
+      .on("error", () => {});
+    const [request, response] = await nextRequest(api);
+    const ended = closed(request.socket);
+    response.end(LARGE.slice(0, size));
+    for (let turns = 0; turns < 20; turns++) await turn();
+    socket.destroy();
+    await ended;
+  }
 });
 
 test("streams count towards the limit of connections until they end", async (context) => {
