@@ -1,5 +1,5 @@
 #!/bin/sh
-# release.sh DIRECTORY ARCHITECTURE...: writes the packages of all formats there, with NOTES.md, COMPONENTS.txt and SHA256SUMS.
+# release.sh DIRECTORY ARCHITECTURE...: writes the packages of all formats there, with NOTES.txt, COMPONENTS.txt and SHA256SUMS.
 set -eu
 umask 022
 root=$(dirname "$(dirname "$(readlink -f "$0")")")
@@ -23,7 +23,7 @@ main() {
     echo "Building the $format packages of $version"
     "$root/packaging/$format/build.sh" "$work" "$@" >/dev/null
   done
-  notes >"$work/NOTES.md"
+  notes >"$work/NOTES.txt"
   components >"$work/COMPONENTS.txt"
   sums=$(cd "$work" && sha256sum -- *)
   echo "$sums" >"$work/SHA256SUMS"

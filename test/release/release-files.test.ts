@@ -35,6 +35,6 @@ it("a release has all packages, their checksums and components, and its notes", 
     assert.ok(components.includes(`${name}\t${String(pinned)}\t`), name);
   assert.match(components, /^etcd\t3\.5\.\d+/m);
 
-  assert.ok(read("NOTES.md").startsWith(`# Weft ${VERSION}`));
-  assert.doesNotMatch(read("NOTES.md"), /^## \d|\]\(docs/m);
+  assert.ok(read("NOTES.txt").startsWith(`# Weft ${VERSION}`));
+  assert.doesNotMatch(read("NOTES.txt"), /^## \d|\]\(docs/m);
 });
