@@ -2,6 +2,7 @@
 import { join } from "node:path";
 import { withPort } from "../../src/base/net/host-port.ts";
 import { REPOSITORY } from "../../src/lab/directories.ts";
+import type { Engines } from "../../src/lab/engines.ts";
 import { LabError } from "../../src/lab/errors.ts";
 import type { Host } from "../../src/lab/host.ts";
 import type { ImageName } from "../../src/lab/images.ts";
@@ -109,6 +110,8 @@ export interface ClusterInit {
   readonly managers?: number;
   readonly electionSeconds?: number;
   readonly ipv6?: boolean;
+  /** Both kinds by default. */
+  readonly engines?: Engines;
   /** The version under test; this repository's by default. */
   readonly program?: string;
   /** Images beside those of the services. */
@@ -139,13 +142,14 @@ export class SoakCluster implements AsyncDisposable {
       managers = 1,
       electionSeconds = 1,
       ipv6 = false,
+      engines = "mixed",
       program = PRESENT,
       images: more = [],
       isUnderSystemd = false,
     }: ClusterInit = {},
   ): Promise<SoakCluster> {
     const images = ["nginx", "busybox", "dns-cache", ...more] as const;
-    const lab = await Lab.create({ hosts: HOSTS, clients: 1, images, ipv6 });
+    const lab = await Lab.create({ hosts: HOSTS, clients: 1, images, ipv6, engines });
     const cluster = new SoakCluster(lab, services, program);
     try {
       // Other versions run from directories without an etcd.

@@ -47,7 +47,19 @@ if (
 say([`seed ${seed}, ${minutes} minutes, ${commit ?? "this version"} on three hosts`]);
 const only = values.only.map((pattern) => new RegExp(pattern));
 const results = await soak(
-  { seed, part, ipv6, commit, only, minutes, operations, managers, patienceMs, slowness },
+  {
+    seed,
+    part,
+    ipv6,
+    commit,
+    only,
+    minutes,
+    operations,
+    managers,
+    patienceMs,
+    slowness,
+    engines: "mixed",
+  },
   say,
 );
 const faults = results.flatMap((result) => result.faults);

@@ -1,9 +1,11 @@
 /** One soak from its seed: the cluster, the stacks, and operations with their results. */
+
 import { mkdirSync, writeFileSync } from "node:fs";
 import { availableParallelism, loadavg } from "node:os";
 import { join } from "node:path";
 import { seededRandom } from "../../src/base/testing/seeded-random.ts";
 import { REPOSITORY } from "../../src/lab/directories.ts";
+import type { Engines } from "../../src/lab/engines.ts";
 import { LabError } from "../../src/lab/errors.ts";
 import { chance, fork } from "../sim/cluster/world/chance.ts";
 import { EarlierVersion, PREVIOUS_RELEASE } from "../support/earlier-version.ts";
@@ -26,6 +28,7 @@ export interface SoakInit {
   readonly part: (typeof PARTS)[number];
   readonly managers: number;
   readonly ipv6: boolean;
+  readonly engines: Engines;
   /** The version under test, in place of this one. */
   readonly commit: string | undefined;
   /** Selects operations by their names. The patterns take turns. */
@@ -57,6 +60,7 @@ export async function soak(
   const electionSeconds = Math.min(Math.ceil(slowness / 4), 10);
   const hosts = {
     ipv6,
+    engines: init.engines,
     managers,
     electionSeconds,
     program,

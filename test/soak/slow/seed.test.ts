@@ -20,6 +20,7 @@ const INIT: SoakInit = {
   seed: 1,
   part: "stacks",
   ipv6: false,
+  engines: "own",
   commit: undefined,
   only: OPERATIONS.map((name) => new RegExp(`^${name}$`)),
   managers: 3,
