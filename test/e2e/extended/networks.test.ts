@@ -32,7 +32,7 @@ let worker: Host;
 
 describe("networks, secrets and stacks", { skip }, () => {
   before(async () => {
-    swarm = await Swarm.create({ hosts: 2, clients: 0, images: ["busybox"] });
+    swarm = await Swarm.create({ hosts: 2, clients: 0, images: ["busybox"], engines: "mixed" });
     manager = swarm.lab.host(1);
     worker = swarm.lab.host(2);
   });
@@ -83,9 +83,11 @@ function attachable(): void {
       all.filter((line) => !line.includes(" elsewhere ")),
     );
     const inspect = async (host: Host, reference: string) => {
-      const [network] = JSON.parse(await host.dockerOk(["network", "inspect", reference])) as [
-        Readonly<Record<string, unknown>>,
-      ];
+      // The hosts have different Engines, and a newer API has more fields.
+      const env = { DOCKER_API_VERSION: "1.41" };
+      const [network] = JSON.parse(
+        await host.dockerOk(["network", "inspect", reference], { env }),
+      ) as [Readonly<Record<string, unknown>>];
       return network;
     };
     const { Containers: _, Peers: peers, ...onManager } = await inspect(manager, "open");
