@@ -52,6 +52,7 @@ Blanks and one pair of quotes around a value do not count, so \`- weft.drain.tim
 An empty value, as from an unset variable, is the same as no label. Only ${labelsOn("service")
     .flatMap(({ name, restricts }) => (restricts ? code(name) : []))
     .join(" and ")} refuse it, because their port would be open to all.
+[Headers](routes.md#headers) have exceptions to both rules.
 \`docker service inspect\` may show a value without its quotes, and leave out an empty label.
 
 A wrong value is refused. A service that already has one can be updated, and \`weft why\` warns of it.

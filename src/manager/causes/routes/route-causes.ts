@@ -5,6 +5,7 @@ import { onceForEach } from "../../../base/data/memo.ts";
 import { wildcardOver } from "../../../shared/certificates/server-certificate.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import type { Node, ProxyProblem, Service } from "../../../shared/cluster/objects.ts";
+import { emptyHeaderWarnings } from "../../../shared/cluster/routes/header-labels.ts";
 import {
   type HttpRoute,
   httpRoutesOf,
@@ -29,6 +30,9 @@ export function routeCauses(subject: Subject): readonly Cause[] {
     ...routes.flatMap((route) => redirectLoop(subject, route)),
     ...unreachableTasks(subject),
     ...reportedProblems(subject, routes),
+    ...emptyHeaderWarnings(subject.service.spec.labels, routes).map((problem) =>
+      cause({ kind: "label", severity: "warning", problem, fix: "", isRemark: true }),
+    ),
   ];
 }
 

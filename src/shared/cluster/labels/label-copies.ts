@@ -1,6 +1,8 @@
 /** The labels that the store and the tasks get of those that a user has typed. Pure. */
 import { onceForEach } from "../../../base/data/memo.ts";
 import type { Labels, ServiceSpec } from "../objects.ts";
+import { headerLabelsOf } from "../routes/header-labels.ts";
+import { httpRoutesOf } from "../routes/http-labels.ts";
 import { sameValue } from "../same-value.ts";
 import type { Place } from "./label.ts";
 import { labelAt, PREFIX } from "./label-table.ts";
@@ -8,7 +10,7 @@ import { labelAt, PREFIX } from "./label-table.ts";
 /** The spec with Weft's labels in a form that the previous release reads too: see `Reading.stored`. */
 export function withStoredLabels(spec: ServiceSpec): ServiceSpec {
   const { taskTemplate } = spec;
-  const stored = { ...spec, labels: storedLabels("service", spec.labels) };
+  const stored = { ...spec, labels: storedLabels("service", withExplicitHeaders(spec)) };
   const { labels } = taskTemplate.containerSpec;
   if (labels === undefined) return stored;
   const containerSpec = {
@@ -16,6 +18,14 @@ export function withStoredLabels(spec: ServiceSpec): ServiceSpec {
     labels: storedLabels("container", labels),
   };
   return { ...stored, taskTemplate: { ...taskTemplate, containerSpec } };
+}
+
+function withExplicitHeaders(spec: ServiceSpec): Labels {
+  const headers = httpRoutesOf(spec).flatMap(({ name }) => headerLabelsOf(spec.labels, name));
+  return {
+    ...spec.labels,
+    ...Object.fromEntries(headers.map(({ key, text = "" }) => [key, text])),
+  };
 }
 
 function storedLabels(place: Place, labels: Labels): Labels {

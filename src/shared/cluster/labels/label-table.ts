@@ -276,7 +276,7 @@ export const LABELS = {
     default: undefined,
     syntax: "TEXT|-",
     example: "production",
-    help: "sets this header in each request; - removes it",
+    help: "sets this header in each request; - or an empty value removes it",
   }),
   httpResponseHeader: label({
     name: "weft.http.response-header",
@@ -309,7 +309,7 @@ export const LABELS = {
     defaultText: "false",
     syntax: "true|false",
     example: "true",
-    help: "the proxy compresses text responses with gzip",
+    help: "the proxy compresses text responses with gzip. That weakens their ETags, and HAProxy 2.6 delays streams",
   }),
   httpDefault: label({
     name: "weft.http.default",

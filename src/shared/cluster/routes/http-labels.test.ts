@@ -2,9 +2,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { isRouteHost, isRoutePath } from "../labels/http-values.ts";
+import { withStoredLabels } from "../labels/label-copies.ts";
 import { serviceLabelProblems } from "../labels/label-problems.ts";
 import { meantLabel } from "../labels/misspelled-keys.ts";
 import type { Labels, PortProtocol, ServiceSpec } from "../objects.ts";
+import { emptyHeaderWarnings } from "./header-labels.ts";
 import { httpRoutesOf } from "./http-labels.ts";
 
 function specWith(labels: Labels, ...targets: readonly [PortProtocol, number][]): ServiceSpec {
@@ -189,6 +191,35 @@ test("options are read as users write them", () => {
     assert.deepEqual(options("response-header.path", text), {
       responseHeaders: [{ name: "path", value }],
     });
+});
+
+test("an empty request header is removed and needed quotes stay, in a form that 0.4.0 reads", () => {
+  for (const [name, text, value, stored] of [
+    ["X-Webauth-User", "", "", "-"],
+    ["X-Webauth-User", ' "" ', "", "-"],
+    ["Clear-Site-Data", '"cache"', '"cache"', `'"cache"'`],
+    ["ETag", '"-"', "", '"-"'],
+    ["X-A", `'"a"'`, '"a"', `'"a"'`],
+  ] as const) {
+    const typed = withLabels({ [`request-header.${name}`]: text });
+    for (const spec of [typed, withStoredLabels(typed)]) {
+      assert.deepEqual(httpRouteOf(spec)?.options, { requestHeaders: [{ name, value }] });
+      assert.equal(withStoredLabels(spec).labels[`weft.http.request-header.${name}`], stored);
+    }
+  }
+});
+
+test("other empty headers change no route, and get a warning if their route exists", () => {
+  for (const [key, warning] of [
+    ["response-header.Server", /write weft\.http\.response-header\.Server=-$/],
+    ["request-header.Connection", /remove the label$/],
+    ["request-header.Host", /remove the label$/],
+    ["unused.request-header.X-A", /^$/],
+  ] as const) {
+    const spec = withStoredLabels(withLabels({ [key]: "" }));
+    assert.deepEqual(httpRoutesOf(spec), httpRoutesOf(withLabels({})));
+    assert.match(emptyHeaderWarnings(spec.labels, httpRoutesOf(spec)).join(), warning);
+  }
 });
 
 test("one wrong label leaves the service without any route, and names the cause", () => {

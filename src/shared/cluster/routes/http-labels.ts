@@ -19,6 +19,7 @@ import {
 import { isOnHostNetwork } from "../networks/predefined-networks.ts";
 import type { Labels, PortConfig, ServiceSpec } from "../objects.ts";
 import { publishAccess } from "../ports/publish-labels.ts";
+import { headerLabelsOf } from "./header-labels.ts";
 
 /** The ports at which each node's proxy listens. */
 export const HTTP_PORT = 80;
@@ -103,7 +104,7 @@ const readRoutes = onceForEach((spec: ServiceSpec): ReadRoutes => {
   const routes: HttpRoute[] = [];
   const problems: string[] = [];
   for (const [name, own] of groups) {
-    const route = routeOf(spec, name, own);
+    const route = routeOf(spec, name);
     const isOnlyInherited =
       name === "" && groups.length > 1 && own.every(({ label }) => INHERITED.has(label));
     if (isOnlyInherited && route.hosts.length === 0) continue;
@@ -120,7 +121,7 @@ const readRoutes = onceForEach((spec: ServiceSpec): ReadRoutes => {
   return { routes: problems.length === 0 ? routes : [], problems };
 });
 
-function routeOf(spec: ServiceSpec, name: string, own: readonly RouteLabel[]): HttpRoute {
+function routeOf(spec: ServiceSpec, name: string): HttpRoute {
   const { labels } = spec;
   const read = <Setting>(label: Label<Setting>): Setting => {
     const reading = label.readingOf(labels, routeKey(label, name));
@@ -128,12 +129,12 @@ function routeOf(spec: ServiceSpec, name: string, own: readonly RouteLabel[]): H
     return INHERITED.has(label) ? label.of(labels) : label.default;
   };
   const headers = (label: Label<string | undefined>) =>
-    own
+    headerLabelsOf(labels, name)
       .filter((one) => one.label === label)
-      .map(({ key, header }) => ({
-        name: header,
-        value: label.readingOf(labels, key)?.setting ?? "",
-      }));
+      .flatMap(({ key, header, text }) => {
+        const value = label.readingOf({ [key]: text }, key)?.setting;
+        return value === undefined ? [] : { name: header, value };
+      });
   const options: RouteOptions = present({
     redirect: read(LABELS.httpRedirect),
     strip: read(LABELS.httpStrip),
@@ -255,4 +256,12 @@ export function portsTakenFromProxy({ endpointSpec }: ServiceSpec): readonly Por
 export function routeNames({ hosts, path = "", isDefault, scheme }: HttpRoute): readonly string[] {
   if (isDefault && scheme === undefined) return [OTHER_NAMES];
   return hosts.map((host) => `${host}${path}`);
+}
+
+/** Whether the route has a password or an address limit. */
+export function restrictsClients({
+  allow,
+  options,
+}: Pick<HttpRoute, "allow" | "options">): boolean {
+  return allow !== undefined || options?.auth !== undefined;
 }
