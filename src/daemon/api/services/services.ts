@@ -1,9 +1,10 @@
 /** `/services`: the services of the cluster. */
 
-import { defined } from "../../../base/data/defined.ts";
+import { present } from "../../../base/data/defined.ts";
 import { ForbiddenError, InvalidParameterError, SystemError } from "../../../base/errors.ts";
 import { systemRandom } from "../../../base/random.ts";
 import { dataWarnings } from "../../../manager/causes/tasks/volume-causes.ts";
+import { traefikCauses } from "../../../manager/causes/traefik/traefik-causes.ts";
 import { balanceWarnings } from "../../../manager/causes/traffic/balance-causes.ts";
 import { findService } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
@@ -21,6 +22,7 @@ import {
   serviceSpec,
 } from "../../../shared/cluster/objects.ts";
 import { publishLabelWarnings } from "../../../shared/cluster/ports/publish-labels.ts";
+import { emptyHeaderWarnings } from "../../../shared/cluster/routes/header-labels.ts";
 import { httpRoutesOf, publicPortOf } from "../../../shared/cluster/routes/http-labels.ts";
 import { twoWriterWarnings } from "../../../shared/cluster/volumes/two-writers.ts";
 import { engineNetwork, isPlaceholder } from "../engine/engine-networks.ts";
@@ -101,7 +103,8 @@ export async function postService(call: ApiCall): Promise<Answer> {
       ...registryAuthOf(call),
     });
   });
-  return { status: 201, body: { ID: id, ...defined({ Warnings: warningsOf(given, nodes) }) } };
+  const warnings = [...(warningsOf(given, nodes) ?? []), ...traefikWarnings(store.view(), id)];
+  return { status: 201, body: { ID: id, ...present({ Warnings: warnings }) } };
 }
 
 export async function postServiceUpdate(call: ApiCall): Promise<Answer> {
@@ -130,6 +133,7 @@ export async function postServiceUpdate(call: ApiCall): Promise<Answer> {
     ...ofUpdate.warnings,
     ...replicaWarnings(spec, ofUpdate.service.spec),
     ...dataWarnings(snapshot, ofUpdate.service),
+    ...traefikWarnings(snapshot, ofUpdate.service.id),
   ];
   return { status: 200, body: { Warnings: warnings.length === 0 ? null : warnings } };
 }
@@ -186,6 +190,7 @@ function warningsOf(spec: ServiceSpec, nodes: readonly Node[]): readonly string[
     ...nameServerWarnings(spec),
     ...olderNetworksWarnings(spec),
     ...serviceLabelProblems(spec),
+    ...emptyHeaderWarnings(spec.labels, httpRoutesOf(spec)),
     ...balanceWarnings(spec, nodes),
     ...hostNetworkWarnings(spec),
     ...(spec.taskTemplate.networks ?? []).flatMap(({ driverOpts }) =>
@@ -196,6 +201,13 @@ function warningsOf(spec: ServiceSpec, nodes: readonly Node[]): readonly string[
     ...(lacksMemoryLimit(spec) ? [NO_MEMORY_LIMIT] : []),
   ];
   return warnings.length === 0 ? undefined : warnings;
+}
+
+function traefikWarnings(snapshot: Snapshot, serviceID: string): readonly string[] {
+  const service = snapshot.get("service", serviceID);
+  return (service ? traefikCauses(snapshot, service) : []).map(
+    ({ problem, fix }) => `${problem}. ${fix}`,
+  );
 }
 
 export async function deleteService(call: ApiCall): Promise<Answer> {
