@@ -99,3 +99,16 @@ test("a name with HTTPS does not change to a secret that has no certificate", as
   await create(routed("wiki", "b.example", mistyped));
   await update(routed("wiki", "b.example,c.example", mistyped));
 });
+
+test("a new default service may publish the proxy's ports until it hands them over", async () => {
+  const { create, update } = await cluster();
+  const traefik = (port: number) => ({
+    ...publishing("traefik", port),
+    labels: { "weft.http.default": "80,443" },
+  });
+  await create(traefik(80));
+  await update(traefik(8080));
+  await assert.rejects(update(traefik(80)), /label weft\.http\.default of service 'traefik'/);
+  const serving = await cluster(makeService({ spec: routed("shop", "a.example") }));
+  await assert.rejects(serving.create(traefik(80)), /label weft\.http\.host of service 'shop'/);
+});

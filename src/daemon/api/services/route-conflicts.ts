@@ -5,6 +5,7 @@ import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import type { Service, ServiceSpec } from "../../../shared/cluster/objects.ts";
 import {
   httpRoutesOf,
+  keyIn,
   OTHER_NAMES,
   portsOfRoute,
   portsTakenFromProxy,
@@ -54,14 +55,18 @@ export function checkProxyPorts(
   stored: Service | undefined,
 ): void {
   const had = takenPorts(stored?.spec);
+  // A new default service publishes the ports itself, until it hands them over.
+  const wasDefault = namesOf(stored?.spec).includes(OTHER_NAMES);
   for (const port of takenPorts(spec).filter((one) => !had.includes(one))) {
     const others = snapshot.list("service").filter(({ id }) => id !== stored?.id);
-    const user = [spec, ...others.map((other) => other.spec)].find((one) => needsPort(one, port));
-    if (user === undefined) continue;
-    throw rpcError(
-      "InvalidArgument",
-      `port '${port}' is already in use by the proxy for the label ${LABELS.httpHost.name} of service '${user.name}'. A service with that label needs no published port`,
-    );
+    for (const user of [spec, ...others.map((other) => other.spec)]) {
+      const route = httpRoutesOf(user).find((one) => portsOfRoute(one).includes(port));
+      if (route === undefined || (route.isDefault && user === spec && !wasDefault)) continue;
+      throw rpcError(
+        "InvalidArgument",
+        `port '${port}' is already in use by the proxy for the label ${keyIn(route, LABELS.httpHost)} of service '${user.name}'. A service with that label needs no published port`,
+      );
+    }
   }
 }
 
@@ -71,8 +76,4 @@ function namesOf(spec: ServiceSpec | undefined): readonly string[] {
 
 function takenPorts(spec: ServiceSpec | undefined): readonly number[] {
   return (spec ? portsTakenFromProxy(spec) : []).flatMap(({ publishedPort = [] }) => publishedPort);
-}
-
-function needsPort(spec: ServiceSpec, port: number): boolean {
-  return httpRoutesOf(spec).flatMap(portsOfRoute).includes(port);
 }
