@@ -1,19 +1,17 @@
-/** Answers HAProxy's questions about passwords. A question is the line `LIST TOKEN CLIENT`. */
+/** Answers HAProxy's questions about passwords. A question is the line `LIST TOKEN CLIENT ROUTE`. A process of 0.4.0 names no route. */
 import { once } from "node:events";
 import { rmSync } from "node:fs";
 import { createServer, type Server, type Socket } from "node:net";
 import { type Clock, delay } from "../../../base/clock.ts";
 import type { Logger } from "../../../base/logger.ts";
-import { Serial } from "../../../base/serial.ts";
 import type { User } from "../../../shared/cluster/routes/htpasswd.ts";
 import { TOKEN_LENGTH_MAX } from "./auth-rules.ts";
+import { CheckQueue } from "./check-queue.ts";
 import { isPassword } from "./password-hashes.ts";
 
 /** `again`: HAProxy is about to get another list. */
 type Verdict = "right" | "wrong" | "again" | "none";
 
-/** Further requests with unknown credentials get 503. */
-const WAITING_MAX = { ofClient: 64, ofAll: 1_024 } as const;
 /** Follows a wrong password, so that guesses cannot keep the daemon busy. */
 const PAUSE_MS = 20;
 const LINE_LENGTH_MAX = TOKEN_LENGTH_MAX + 128;
@@ -27,11 +25,9 @@ export interface PasswordCheckerInit {
 export class PasswordChecker {
   readonly #init: PasswordCheckerInit;
   readonly #server: Server = createServer((socket) => this.#serve(socket));
-  /** One check runs at a time. Each client has one place in this queue, so its guesses hardly delay the others. */
-  readonly #checks = new Serial();
-  readonly #clients = new Map<string, { readonly queue: Serial; waiting: number }>();
+  readonly #checks = new CheckQueue();
   /** By question. A browser sends many requests at once. */
-  readonly #pending = new Map<string, Promise<Verdict>>();
+  readonly #pending = new Map<string, Socket[]>();
 
   constructor(init: PasswordCheckerInit) {
     this.#init = init;
@@ -58,32 +54,27 @@ export class PasswordChecker {
     socket.on("data", (text: string) => {
       line += text;
       if (line.length > LINE_LENGTH_MAX) socket.destroy();
-      else if (line.endsWith("\n"))
-        void this.#answer(line).then((verdict) => socket.end(`${verdict}\n`));
+      else if (line.endsWith("\n")) void this.#answer(line, socket);
     });
   }
 
-  async #answer(question: string): Promise<Verdict> {
+  async #answer(question: string, socket: Socket): Promise<void> {
     const known = this.#pending.get(question);
-    if (known !== undefined) return await known;
-    const [listID = "", token = "", address = ""] = question.split(" ");
-    const client = this.#clients.get(address) ?? { queue: new Serial(), waiting: 0 };
-    if (client.waiting >= WAITING_MAX.ofClient || this.#pending.size >= WAITING_MAX.ofAll)
-      return "none";
-    this.#clients.set(address, client);
-    client.waiting++;
-    const verdict = client.queue
-      .run(() => this.#checks.run(() => this.#check(listID, Buffer.from(token, "base64"))))
-      .catch((error: unknown): Verdict => {
-        this.#init.log.warn("a password cannot be checked", { error });
-        return "none";
-      })
-      .finally(() => {
-        this.#pending.delete(question);
-        if (--client.waiting === 0) this.#clients.delete(address);
-      });
-    this.#pending.set(question, verdict);
-    return await verdict;
+    if (known !== undefined) return void known.push(socket);
+    const sockets = [socket];
+    this.#pending.set(question, sockets);
+    const [listID = "", token = "", address = "", route = listID] = question.split(" ");
+    // HAProxy closes a socket when it gives up its request.
+    const check = async (): Promise<Verdict> =>
+      sockets.some(({ writable }) => writable)
+        ? await this.#check(listID, Buffer.from(token, "base64"))
+        : "none";
+    const verdict = await this.#checks.add(route, address, check)?.catch((error: unknown) => {
+      this.#init.log.warn("a password cannot be checked", { error });
+      return undefined;
+    });
+    this.#pending.delete(question);
+    for (const waiting of sockets) waiting.end(`${verdict ?? "none"}\n`);
   }
 
   async #check(listID: string, credentials: Buffer): Promise<Verdict> {

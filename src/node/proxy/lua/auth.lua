@@ -19,7 +19,8 @@ local function verdict_of(txn, token)
   if list == nil then return "right" end
   if list == NO_USERS then return "none" end
   if token == nil or #token > TOKEN_LENGTH_MAX then return "wrong" end
-  return ask(list .. " " .. token .. " " .. (txn:get_var("txn.client") or txn.sf:src()) .. "\n")
+  local client = txn:get_var("txn.client") or txn.sf:src()
+  return ask(table.concat({ list, token, client, txn:get_var("txn.index") }, " ") .. "\n")
 end
 
 core.register_action("check-password", { "http-req" }, function(txn)
