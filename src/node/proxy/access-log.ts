@@ -14,7 +14,8 @@ const BYTES_MAX = { target: 2_048, other: 256, line: 12_288 } as const;
 export function accessLogRules(client: string): string {
   const keep = (name: string, sample: string, bytes: number = BYTES_MAX.other) =>
     String.raw`http-request set-var(txn.log_${name}) '${sample},bytes(0,${bytes}),regsub(\x22,%22,g),regsub("[^ -~]|\x5c",?,g)'`;
-  return `  log /${SOCKET} len ${BYTES_MAX.line} local0
+  // journald limits a unit's rate for each priority. At "info", requests could suppress the daemon's log of changes.
+  return `  log /${SOCKET} len ${BYTES_MAX.line} local0 debug debug
   log-tag weft-access
   log-format '%[${client}] - %[var(txn.log_user)] [%trg] "%HM %[var(txn.log_target)] %HV" %ST %B "%[var(txn.log_referer)]" "%[var(txn.log_agent)]" "%[var(txn.log_host)]" %Ta'
   error-log-format '%ci - - [%T] "-" 400 0 "-" "-" "-" 0'

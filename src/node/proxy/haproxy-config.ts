@@ -12,7 +12,7 @@ import { ACCEPTED_TABLE, authRules, authScript } from "./auth/auth-rules.ts";
 import { FLAGS, has, isListed, type MapName, mapFile, rootDirectory } from "./haproxy-tables.ts";
 import { luaScript } from "./lua/scripts.ts";
 import { optionRules, optionScript } from "./option-rules.ts";
-import { DECRYPTING, ownTLSAddress, passThroughRules } from "./pass-through.ts";
+import { DECRYPTING, ownTLSAddress, passThroughRules, splitHelloScript } from "./pass-through.ts";
 import { pathReadings } from "./path-readings.ts";
 import { LATENCY_BOUNDS_MS, type ProxyPorts } from "./proxy.ts";
 import { ambiguityRules, targetRules } from "./target-rules.ts";
@@ -67,6 +67,7 @@ export function fixedFiles(directory: string, sockets: Sockets): ReadonlyMap<str
     [join(directory, "path-readings.lua"), pathReadings(maps)],
     [join(directory, "auth.lua"), authScript(directory)],
     [join(directory, "options.lua"), optionScript()],
+    [join(directory, "split-hello.lua"), splitHelloScript()],
     [mapFile(directory, "latencies"), buckets.join("")],
   ]);
 }
@@ -91,6 +92,7 @@ function globals(directory: string): string {
   lua-load-per-thread ${join(directory, "auth.lua")}
   lua-load-per-thread ${join(directory, "options.lua")}
   lua-load-per-thread ${join(directory, "path-readings.lua")}
+  lua-load-per-thread ${join(directory, "split-hello.lua")}
 `;
 }
 

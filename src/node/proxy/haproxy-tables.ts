@@ -42,6 +42,8 @@ export const FLAGS = {
   bound: "b",
   compress: "c",
   default: "d",
+  /** Only the daemon reads it: the route is new beside a default service, and has had no task. */
+  first: "f",
   paths: "p",
   sticky: "s",
   waiting: "w",

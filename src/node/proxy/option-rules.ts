@@ -49,10 +49,12 @@ function linesOf(headers: readonly Header[]): string {
 export function optionRules(directory: string, auth: string): string {
   const field = (name: Field) => `var(txn.options),field(${FIELDS.indexOf(name) + 1},|),b64dec`;
   const given = (name: Field) => `{ ${field(name)} -m len gt 0 }`;
-  const target = `%[${field("redirect")}]%[pathq] if ${given("redirect")}`;
+  const target = `%[${field("redirect")}]%[var(txn.rest)] if ${given("redirect")}`;
   return `  http-request set-var(txn.options) var(txn.id),map(${mapFile(directory, "options")})
 ${auth}
   http-request lua.change-request if ${given("request")}
+  http-request set-var(txn.rest) pathq if ${given("redirect")}
+  http-request set-var(txn.rest) pathq,regsub(^/,) if { var(txn.emptied) -m found } { ${field("redirect")} -m reg //.+/ }
   http-request redirect code 308 location %[var(txn.scheme)]:${target} { ${field("redirect")} -m beg // }
   http-request redirect code 308 location ${target}
   http-response lua.change-response if ${given("response")}

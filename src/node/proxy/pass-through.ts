@@ -4,10 +4,13 @@
  */
 import { join } from "node:path";
 import { has, isListed, type MapName, mapFile, PASSED, rootDirectory } from "./haproxy-tables.ts";
+import { luaScript } from "./lua/scripts.ts";
 
 /** The frontend that ends TLS, if the frontend `https` does not. */
 export const DECRYPTING = "decrypting";
 const SOCKET = "tls.sock";
+/** A ClientHello in more TLS records counts as one without a name. */
+const RECORDS_MAX = 64;
 
 /** Every process with port 443 listens here, because its predecessor may still pass connections on. */
 export function ownTLSAddress(directory: string): string {
@@ -21,7 +24,11 @@ export function passThroughRules(directory: string): string {
   tcp-request inspect-delay 30s
   ${rule} reject unless { req.ssl_hello_type 1 }
   ${rule} set-var(txn.name) dst
-  ${rule} set-var(txn.name) req.ssl_sni,rtrim(.),lower if { req.ssl_sni -m found }
+  # A ClientHello is split if it is longer than its first record.
+  ${rule} set-var(txn.record) req.payload(3,2),hex,hex2i
+  acl split req.payload(6,3),hex,hex2i,add(4),sub(txn.record) -m int gt 0
+  ${rule} lua.read-split-hello if split
+  ${rule} set-var(txn.name) req.ssl_sni,rtrim(.),lower if !split { req.ssl_sni -m found }
   ${rule} set-var(txn.parent) var(txn.name),field(2,.,0)
   ${rule} accept if { var(txn.name),map(${map("secured")}) -m found } || { str(*.),concat(,txn.parent),map(${map("secured")}) -m found }
   ${rule} set-var(txn.index) str(https),map(${map("defaults")})
@@ -40,4 +47,8 @@ backend own
   timeout tunnel 24h
   server tls unix@/${SOCKET} send-proxy-v2
 `;
+}
+
+export function splitHelloScript(): string {
+  return luaScript("split-hello", { RECORDS_MAX });
 }

@@ -84,10 +84,10 @@ export async function tally(times: number, url: string, asking: Asking = {}) {
 }
 
 /** The common name of the certificate that the proxy presents. */
-export async function presented(servername: string): Promise<string> {
+export async function presented(servername: string, port = 443): Promise<string> {
   const socket = connectTLS({
     host: "127.0.0.1",
-    port: 443,
+    port,
     servername,
     rejectUnauthorized: false,
   });

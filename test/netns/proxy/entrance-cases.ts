@@ -2,10 +2,12 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { connect } from "node:net";
+import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 import { createInterface } from "node:readline";
+import { pipeline } from "node:stream";
 import { text } from "node:stream/consumers";
 import { it } from "node:test";
+import { setTimeout as pause } from "node:timers/promises";
 import { connect as connectTLS } from "node:tls";
 import type { ProxyRoute } from "../../../src/node/proxy/proxy.ts";
 import { ask, askHTTP2, askRaw, http2Session, presented, webSocket } from "./clients.ts";
@@ -45,6 +47,23 @@ async function balanced(name: string, port: number, localAddress: string): Promi
     port === 80 ? socket : connectTLS({ socket, servername: name, rejectUnauthorized: false });
   stream.write(`GET / HTTP/1.1\r\nhost: ${name}\r\nconnection: close\r\n\r\n`);
   return (await text(stream).catch(String)).trim();
+}
+
+/** Passes connections to the proxy. It sends their first TLS record as several ones of this size, each in its own packet. */
+function helloSplitter(bytes: number): Server {
+  const pass = async (client: Socket, record: Buffer) => {
+    const proxy = connect(443, "127.0.0.1").setNoDelay();
+    pipeline(client, proxy, client, () => {});
+    for (let at = 5; at < record.length; at += bytes) {
+      const part = Buffer.concat([record.subarray(0, 5), record.subarray(at, at + bytes)]);
+      part.writeUInt16BE(part.length - 5, 3);
+      proxy.write(part);
+      await pause(1);
+    }
+  };
+  return createServer((client) =>
+    client.once("data", (record: Buffer) => void pass(client, record)),
+  ).listen(0, "127.0.0.1");
 }
 
 export function entranceCases(root?: string): void {
@@ -180,6 +199,50 @@ export function entranceCases(root?: string): void {
     }
   });
 
+  it("keeps a restricted path from the default service before its first task", async () => {
+    await using host = ProxyHost.create(root);
+    using old = await oldProxy();
+    const routes = [
+      route("a", [], { tls: "off", path: "/admin", options: { auth: "users" } }),
+      route("b", [], { tls: "off", allow: [CLIENT] }),
+      route("inner", [], { tls: "off", hosts: ["a.test", "b.test"], path: "/api" }),
+    ];
+    await host.apply([...routes, ...old.routes], {
+      tls: { certificates: [] },
+      userLists: new Map([["a/users", [{ name: "ada", hash: "x".repeat(13) }]]]),
+    });
+    const answers = ["a.test/admin", "b.test/"].map(async (name) =>
+      (await ask(`http://${name}`)).trim(),
+    );
+    assert.deepEqual(await Promise.all(answers), ["401", "403"]);
+    const waiting = ask("http://b.test/api");
+    await host.restartDaemon();
+    await host.apply([...routes, ...old.routes]);
+    assert.equal((await seen("http://a.test/api"))["client"], "127.0.0.1");
+    const servers = [(await host.task("task")).server()];
+    await host.apply([...routes.map((one) => ({ ...one, servers })), ...old.routes]);
+    assert.equal((await waiting).trim(), "task");
+    await host.apply([...routes, ...old.routes]);
+    assert.equal(await ask("http://b.test/api"), "503");
+  });
+
+  it("finds the name in a ClientHello of several records", async () => {
+    await using host = ProxyHost.create(root);
+    using old = await oldProxy();
+    await host.apply([route("a", [await host.task("task")]), ...old.routes], {
+      tls: { certificates: [await certificate("a.test")] },
+    });
+    for (const bytes of [50, 200, 1_000]) {
+      await using splitter = helloSplitter(bytes);
+      await once(splitter, "listening");
+      const { port } = splitter.address() as AddressInfo;
+      assert.deepEqual(
+        [await presented("A.test", port), await presented("x.test", port)],
+        ["a.test", "mirror"],
+      );
+    }
+  });
+
   it("takes the client and its scheme from the headers of trusted proxies only", async () => {
     await using host = ProxyHost.create(root);
     using task = await mirror();
@@ -265,7 +328,7 @@ export function entranceCases(root?: string): void {
     await ask("https://a.test/status/401?q=1", { localAddress: TRUSTED, headers });
     assert.match(
       (await lines.next()).value ?? "",
-      /weft-access\[\d+\]: 198\.51\.100\.7 - a_b_ \[\d\d\/\w{3}\/[\d:]+ \+0000\] "GET \/status\/401\?q=1 HTTP\/1\.1" 401 \d+ "-" "a%22 200 \?\?" "a\.test" \d+$/,
+      /^<135>.* weft-access\[\d+\]: 198\.51\.100\.7 - a_b_ \[\d\d\/\w{3}\/[\d:]+ \+0000\] "GET \/status\/401\?q=1 HTTP\/1\.1" 401 \d+ "-" "a%22 200 \?\?" "a\.test" \d+$/,
     );
     await ask("http://x.test/");
     assert.match(

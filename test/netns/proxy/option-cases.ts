@@ -2,9 +2,11 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
 import { once } from "node:events";
+import { createInterface } from "node:readline";
 import { buffer } from "node:stream/consumers";
 import { after, before, it } from "node:test";
-import { gunzipSync } from "node:zlib";
+import { createGunzip, gunzipSync } from "node:zlib";
+import { findHAProxy } from "../../../src/node/proxy/haproxy-program.ts";
 import { readHtpasswd, type UserLists } from "../../../src/shared/cluster/routes/htpasswd.ts";
 import type { RouteOptions } from "../../../src/shared/cluster/routes/http-labels.ts";
 import { ask, askHTTP2, askRaw, http2Session, respond, startLoad, webSocket } from "./clients.ts";
@@ -72,6 +74,11 @@ export function optionCases(root?: string): void {
       ["https://a.test/", "max-age=9"],
     );
     assert.equal((await headersOf("http://a.test/old/x?y")).location, "https://b.test/%C3%A4/x?y");
+    for (const rest of ["", "?y=/", "/"])
+      assert.equal(
+        (await headersOf(`http://a.test/old${rest}`)).location,
+        `https://b.test/%C3%A4${rest}`,
+      );
   });
 
   it("sets and removes headers, whose values stay text", async () => {
@@ -128,6 +135,29 @@ export function optionCases(root?: string): void {
         undefined,
       );
     }
+  });
+
+  it("passes a streamed line at once, and keeps an ETag, where the manual says so", async (t) => {
+    const task = await host.task("task");
+    await host.apply([route("a", [task], { options: { compress: true } })]);
+    const stream = async (more: Record<string, string>) => {
+      const asking = respond("http://a.test/hold", { headers: { "accept-encoding": "gzip" } });
+      const held = await t.waitFor(() => task.held.pop() ?? assert.fail(), { timeout: 60_000 });
+      held.writeHead(200, { "content-type": "text/plain", etag: '"v1"', ...more }).write("line\n");
+      t.after(() => void held.end());
+      return await asking;
+    };
+    const plain = await stream({ "cache-control": "no-transform" });
+    assert.equal(plain.headers.etag, '"v1"');
+    assert.deepEqual(await once(createInterface(plain), "line"), ["line"]);
+    const compressed = await stream({});
+    assert.equal(compressed.headers.etag, 'W/"v1"');
+    const program = await findHAProxy({ directories: [host.programs] });
+    if (program.kind === "found" && program.version.startsWith("2.")) compressed.resume();
+    else
+      assert.deepEqual(await once(createInterface(compressed.pipe(createGunzip())), "line"), [
+        "line",
+      ]);
   });
 
   it("speaks to each task in its own scheme", async () => {

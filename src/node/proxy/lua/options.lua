@@ -20,6 +20,8 @@ core.register_action("change-request", { "http-req" }, function(txn)
   if segments > 0 then
     local rest = txn.sf:path():gsub("/[^/]*", "", segments)
     http:req_set_path(rest == "" and "/" or rest)
+    -- A redirect must not append that slash to its target's path.
+    if rest == "" then txn:set_var("txn.emptied", true) end
   end
   -- CGI and its relatives read "_" and "." as "-", so a client could replace a header by another spelling.
   local names = text:gsub("[_.]", "-")
