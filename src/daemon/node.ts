@@ -6,7 +6,7 @@ import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
 import { UnavailableError } from "../base/errors.ts";
 import { type MetricFamily, metric } from "../base/metrics/metrics.ts";
-import { connectToManager, sendRequest, VIEW_PROTOCOL } from "../manager/etcd/manager-link.ts";
+import { connectToManager, VIEW_PROTOCOL } from "../manager/etcd/manager-link.ts";
 import { SwarmLockedError } from "../manager/store/store-keys.ts";
 import { invalidityMessage } from "../shared/certificates/node-certificates.ts";
 import { NotLeaderError } from "../shared/cluster/not-leader.ts";
@@ -23,6 +23,7 @@ import type {
 } from "./api/request/backend.ts";
 import { NO_MEMBER, type NodeComponents, NodeLife } from "./life/node-life.ts";
 import type { NodeInit, RunningNode } from "./life/running-node.ts";
+import { ManagerReader } from "./manager-reader.ts";
 import { processFamilies } from "./process-metrics.ts";
 
 export class WeftNode implements NodeBackend {
@@ -30,8 +31,10 @@ export class WeftNode implements NodeBackend {
   readonly #components: NodeComponents;
   readonly #dataDir: string;
   readonly life: NodeLife;
-  /** The index of the manager that a worker asks first. It stays with the leader, so a dead manager delays one request. */
-  #nextManager = 0;
+  readonly #reader = new ManagerReader(async (addr) => {
+    if (this.#running === undefined) throw new UnavailableError(NO_MEMBER);
+    return await connectToManager({ addr }, VIEW_PROTOCOL, this.#running.certificates);
+  });
 
   constructor(components: NodeComponents, init: NodeInit) {
     this.#components = components;
@@ -116,21 +119,10 @@ export class WeftNode implements NodeBackend {
     if (this.life.restartingID !== undefined) throw new NotLeaderError();
     if (running === undefined) throw new UnavailableError(NO_MEMBER);
     if (running.manager !== undefined) return await running.manager.askLeader(request);
-    // A manager that does not lead refuses the request, so the next attempt goes to another one.
-    const managers = running.remoteManagers;
-    let failure: unknown = new UnavailableError("no manager is known");
-    const first = this.#nextManager % managers.length;
-    const order = [...managers.slice(first), ...managers.slice(0, first)];
-    for (const [skipped, { addr }] of order.entries()) {
-      const connecting = connectToManager({ addr }, VIEW_PROTOCOL, running.certificates);
-      const socket = await connecting.catch((error: unknown) => void (failure = error));
-      if (socket === undefined) continue;
-      const sending = sendRequest(socket, request);
-      const answer = await sending.catch(() => undefined);
-      this.#nextManager = first + skipped + (answer?.statusCode === 200 ? 0 : 1);
-      return await sending;
-    }
-    throw failure;
+    return await this.#reader.ask(
+      running.remoteManagers.map(({ addr }) => addr),
+      request,
+    );
   }
 
   reachTask(taskID: string): Duplex {

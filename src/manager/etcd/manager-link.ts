@@ -1,5 +1,6 @@
 /** Connections between managers, over the one port that managers have: etcd's traffic, and requests to another manager. */
-import type { IncomingMessage } from "node:http";
+import type { Agent, IncomingMessage } from "node:http";
+import { Duplex } from "node:stream";
 import { connect, createSecureContext, type SecureContext, type TLSSocket } from "node:tls";
 import { messageOf, UnavailableError } from "../../base/errors.ts";
 import { hostOf } from "../../base/net/host-port.ts";
@@ -95,21 +96,25 @@ export interface ManagerRequest {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Sends one request over its own connection. Resolves when the headers of the answer have arrived. */
-export function sendRequest(socket: TLSSocket, init: ManagerRequest): Promise<IncomingMessage> {
+/** Sends one request over its own connection, or over one of the agent's. Resolves when the headers of the answer have arrived. */
+export function sendRequest(via: Duplex | Agent, init: ManagerRequest): Promise<IncomingMessage> {
   const { method, path, headers = {}, body = new Uint8Array(), signal } = init;
   return new Promise<IncomingMessage>((resolve, reject) => {
     const sent = httpRequest({
       method,
       path,
       headers: { ...headers, "content-length": String(body.length) } as Record<string, string>,
-      createConnection: () => socket,
+      ...(via instanceof Duplex ? { createConnection: () => via } : { agent: via }),
       ...(signal === undefined ? {} : { signal }),
     });
     sent.once("response", resolve);
     sent.once("error", (cause) =>
       reject(
-        new UnavailableError(`the other manager's answer was lost: ${messageOf(cause)}`, { cause }),
+        cause instanceof UnavailableError
+          ? cause
+          : new UnavailableError(`the other manager's answer was lost: ${messageOf(cause)}`, {
+              cause,
+            }),
       ),
     );
     sent.end(body);
