@@ -1,5 +1,6 @@
 /** The entry point of `bin/weft`: runs the named command and turns its errors into one line and an exit status. */
 
+import { writeFileSync } from "node:fs";
 import { AssertionFault } from "../../base/assert.ts";
 import { explainedFailure, fileFailure } from "../../base/disk/files.ts";
 import { messageOf } from "../../base/errors.ts";
@@ -19,9 +20,19 @@ process.stdout.on("error", (error: NodeJS.ErrnoException) => {
   process.stderr.write(`weft: ${messageOf(fileFailure("write", "the output", error))}\n`);
   process.exit(1);
 });
+nameProcess();
 process.exitCode = await main(process.argv.slice(2));
 // A failed command may have left a listening socket or a timer, which would keep the process alive.
 if (process.exitCode !== 0) process.exit();
+
+/** For `ps` and the log of changes, which would show "MainThread". `process.title` would also replace the arguments. */
+function nameProcess(): void {
+  try {
+    writeFileSync("/proc/self/comm", "weft");
+  } catch {
+    // Commands also work without /proc.
+  }
+}
 
 async function main(argv: readonly string[]): Promise<number> {
   const [first = "help", ...rest] = argv;
