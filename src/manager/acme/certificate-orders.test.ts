@@ -4,7 +4,7 @@ import { setImmediate } from "node:timers/promises";
 import { createLogger } from "../../base/logger.ts";
 import { FakeClock } from "../../base/testing/fake-clock.ts";
 import { makeNode, makeService } from "../../shared/cluster/testing/factories.ts";
-import { chooseCertificate } from "../store/queries/certificate-choice.ts";
+import { chooseCertificate, servedCertificates } from "../store/queries/certificate-choice.ts";
 import {
   type AcmeAccount,
   acmeAccountIn,
@@ -448,4 +448,49 @@ test("a node that keeps losing port 80 causes five orders an hour at most", asyn
     await pass(10_000);
   }
   assert.equal(issuer.orders.length, 5);
+});
+
+for (const [refusedMs, doneMs, orders] of [
+  [2_000, 5_000, 1],
+  [15 * MINUTE_MS, 20 * MINUTE_MS, 1],
+  [HOUR_MS, HOUR_MS, 2],
+] as const) {
+  test(`a signed order that is refused for ${refusedMs / 1_000} s is ${orders === 1 ? "kept" : "given up"}`, async (t) => {
+    const { issuer, pass, record } = await running(t);
+    issuer.onRequest = () => {
+      if (issuer.orders[0]?.status === "valid") throw new IssuerError("refused", "HTTP status 404");
+    };
+    await pass(refusedMs);
+    issuer.onRequest = () => {};
+    await pass(doneMs);
+    assert.notEqual(record()?.issued, undefined);
+    assert.equal(issuer.orders.length, orders);
+  });
+}
+
+test("a zone's wildcard serves its names, and takes no other name from the default service", async (t) => {
+  const { store, clock, issuer, pass, deploy } = await running(t, "old.a.test");
+  const zone = { name: "a.test", provider: "", secret: "dns", resolvers: [], skipsCheck: false };
+  const ordered = () =>
+    issuer.orders
+      .splice(0)
+      .map(({ host }) => host)
+      .sort();
+  const owners = () =>
+    [...servedCertificates(store.view(), clock.now()).values()].map(({ owner }) => owner);
+  await pass(5_000);
+  await store.update((tx) => putDNSZones(tx, [{ ...zone, hasWildcard: true }]));
+  await pass(5_000);
+  assert.deepEqual([ordered(), owners()], [["old.a.test"], ["old.a.test"]]);
+  await store.update((tx) => tx.put("secret", secretWith("dns", "A=1")));
+  await deploy("old.a.test,new.a.test,a.test,x.y.a.test");
+  const shared = ["*.a.test", "*.a.test", "a.test", "x.y.a.test"];
+  for (const ms of [5_000, 100 * DAY_MS]) {
+    await pass(ms);
+    assert.deepEqual([ordered(), owners()], [shared.slice(1), shared]);
+  }
+  await store.update((tx) => putDNSZones(tx, [zone]));
+  assert.deepEqual(owners(), shared);
+  await pass(5_000);
+  assert.deepEqual(ordered(), ["new.a.test", "old.a.test"]);
 });

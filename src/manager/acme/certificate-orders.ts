@@ -51,7 +51,7 @@ interface Work {
   issuer?: Promise<Issuer> | undefined;
 }
 
-/** The names with `auto`. Those with a zone use DNS-01. */
+/** The names to order. Those with a zone use DNS-01. */
 type Hosts = ReadonlyMap<string, DNSZone | undefined>;
 
 export class CertificateOrders implements Startable {
@@ -217,9 +217,9 @@ export class CertificateOrders implements Startable {
 }
 
 function orderableHosts(snapshot: Snapshot): Hosts {
-  const states = [...hostStatesIn(snapshot)];
+  const states = [...hostStatesIn(snapshot).values()];
   return new Map(
-    states.flatMap(([host, state]) => (state.kind === "acme" ? [[host, state.zone]] : [])),
+    states.flatMap((state) => (state.kind === "acme" ? [[state.ordered, state.zone]] : [])),
   );
 }
 

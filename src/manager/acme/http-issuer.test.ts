@@ -7,6 +7,7 @@ import { type AddressInfo, connect } from "node:net";
 import { pipeline } from "node:stream";
 import { after, test } from "node:test";
 import { newKey } from "./account.ts";
+import { FailedOrderError } from "./issuer.ts";
 import { openIssuer } from "./open-issuer.ts";
 import { TestAuthority } from "./testing/test-authority.ts";
 
@@ -166,4 +167,23 @@ test("a challenge is started once, and its end does not fail the next leader's s
   const next = await openIssuer(trusting);
   await next.register(signal);
   assert.deepEqual(await next.advance("a.test", order, signal), { kind: "waiting" });
+});
+
+test("only an order that the issuer calls invalid has failed for good", async () => {
+  const order = { url: `${base}/late`, key, thumbprint: "" };
+  for (const [statusCode, body, hasFailed] of [
+    [404, {}, false],
+    [200, {}, false],
+    [200, { status: "valid", certificate: `${base}/page` }, false],
+    [200, { status: "invalid" }, true],
+  ] as const) {
+    answers.set("/late", (response) => {
+      response.statusCode = statusCode;
+      return body;
+    });
+    await assert.rejects(
+      issuer.advance("a.test", order, signal),
+      (error) => error instanceof FailedOrderError === hasFailed,
+    );
+  }
 });

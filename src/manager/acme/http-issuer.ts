@@ -5,12 +5,15 @@ import acme from "acme-client";
 import * as v from "valibot";
 import { defined, present } from "../../base/data/defined.ts";
 import { loadX509 } from "../../shared/certificates/load-x509.ts";
+import { certificatesIn } from "../../shared/certificates/pem.ts";
 import type { DNSChallenge } from "../store/queries/order-conditions.ts";
 import type { OpenOrder } from "../store/records/acme-records.ts";
 import {
+  FailedOrderError,
   type Issuer,
   type IssuerAccount,
   IssuerError,
+  isRefusal,
   type OrderStep,
   type RenewalWindow,
 } from "./issuer.ts";
@@ -102,13 +105,14 @@ export class HttpIssuer implements Issuer {
       const client = this.#client;
       const order = await client.getOrder({ url } as acme.Order);
       if (order.status !== "pending") this.#started.delete(url);
-      if (order.status === "valid")
-        return { kind: "issued", chain: await client.getCertificate(order) };
+      if (order.status === "valid") return { kind: "issued", chain: await this.#download(order) };
+      if (order.status === "invalid") throw await this.#failureOf(order);
       if (order.status === "pending") await this.#authorize(order);
       else if (order.status === "ready") {
         const [, request] = await acme.crypto.createCsr({ altNames: [host] }, key);
         await client.finalizeOrder(order, request);
-      } else if (order.status !== "processing") throw await this.#failureOf(order);
+      } else if (order.status !== "processing")
+        throw new IssuerError("refused", "its answer is no order");
       return { kind: "waiting", ...defined({ retryAfterMs: exchange.retryAfterMs }) };
     });
   }
@@ -160,13 +164,19 @@ export class HttpIssuer implements Issuer {
     return output;
   }
 
+  async #download(order: acme.Order): Promise<string> {
+    const chain = await this.#client.getCertificate(order);
+    if (certificatesIn(chain).length > 0) return chain;
+    throw new IssuerError("refused", "its answer is no certificate");
+  }
+
   async #authorize(order: acme.Order): Promise<void> {
     if (this.#started.has(order.url)) return;
     for (const { status, challenges } of await this.#client.getAuthorizations(order)) {
       if (status !== "pending") continue;
       const challenge = challenges.find(({ type }) => type === "http-01");
       if (challenge === undefined)
-        throw new IssuerError("refused", "it offers no challenge of the type http-01");
+        throw new FailedOrderError("refused", "it offers no challenge of the type http-01");
       if (challenge.status !== "pending") continue;
       await this.#client.completeChallenge(challenge).catch(async (error: unknown) => {
         // The previous leader may have started it, and it has just ended.
@@ -179,17 +189,13 @@ export class HttpIssuer implements Issuer {
 
   /** A failed challenge has the better text. */
   async #failureOf(order: acme.Order): Promise<IssuerError> {
-    const challenges = (await this.#client.getAuthorizations(order)).flatMap(
+    const challenges = (await this.#client.getAuthorizations(order).catch(() => [])).flatMap(
       (authorization) => authorization.challenges,
     );
     const [detail] = challenges.flatMap(({ error }) => detailOf(error) ?? []);
-    if (detail !== undefined) return new IssuerError("challenge", detail);
-    return new IssuerError("refused", detailOf(order.error) ?? "the order has expired");
+    if (detail !== undefined) return new FailedOrderError("challenge", detail);
+    return new FailedOrderError("refused", detailOf(order.error) ?? "the order has expired");
   }
-}
-
-function isRefusal(error: unknown): boolean {
-  return error instanceof IssuerError && error.kind === "refused";
 }
 
 /** RFC 9773 §4.1. The serial number is a signed integer. */

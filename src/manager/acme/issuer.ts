@@ -50,3 +50,10 @@ export class IssuerError extends Error {
 
 /** The leader cannot run lego. The issuer has seen no order, so the pauses do not grow. */
 export class NoLegoError extends IssuerError {}
+
+/** The order can never give a usable certificate. Any other error may pass. */
+export class FailedOrderError extends IssuerError {}
+
+export function isRefusal(error: unknown): error is IssuerError & { readonly kind: "refused" } {
+  return error instanceof IssuerError && error.kind === "refused";
+}

@@ -17,6 +17,8 @@ const USER = 65_530;
 /** lego has a limit for each provider, and the slowest need an hour. After this time it is killed. */
 const ORDER_MS_MAX = 90 * 60_000;
 const VERSION_MS_MAX = 30_000;
+/** lego gives up an order that the issuer has not signed after this time. Its default is 30 s. */
+const SIGNING_SECONDS_MAX = 600;
 
 export interface LegoOrder {
   /** A registered one. */
@@ -77,11 +79,14 @@ function argumentsOf({ account, dns }: LegoOrder, version: number): readonly str
   const flags = [
     ...[`--server=${account.directory}`, `--email=${account.email}`, "--accept-tos"],
     ...[`--path=${HOME}`, `--csr=${join(HOME, "request.pem")}`, `--dns=${dns.provider}`],
+    `--cert.timeout=${SIGNING_SECONDS_MAX}`,
     ...dns.resolvers.map((resolver) => `--dns.resolvers=${resolver}`),
     ...(dns.skipsCheck ? [skip] : []),
   ];
   // Version 4 demands --eab for an issuer with bindings, although the account exists.
-  return version < 5 ? [...flags, "--eab", "run"] : ["run", ...flags];
+  if (version < 5) return [...flags, "--eab", "run"];
+  // Version 5 would wait for the leader's resolver too, which may have cached that the record does not exist.
+  return ["run", ...flags, "--dns.propagation.disable-rns"];
 }
 
 /** lego finds the account by its key. */

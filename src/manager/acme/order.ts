@@ -1,6 +1,7 @@
 /** One attempt to get a name's certificate. Each step is stored before the next one, so another leader can continue. */
 
 import { type Clock, delay } from "../../base/clock.ts";
+import { defined } from "../../base/data/defined.ts";
 import type { Logger } from "../../base/logger.ts";
 import { isValidFor, readServerCertificate } from "../../shared/certificates/server-certificate.ts";
 import type { DNSChallenge, OrderConditions } from "../store/queries/order-conditions.ts";
@@ -13,13 +14,15 @@ import {
 } from "../store/records/acme-records.ts";
 import type { Store } from "../store/store.ts";
 import { newKey } from "./account.ts";
-import { type Issuer, IssuerError } from "./issuer.ts";
+import { FailedOrderError, type Issuer, IssuerError, isRefusal, type OrderStep } from "./issuer.ts";
 import { failedAttempt, nextAttempt, renewalTime, withIssued } from "./schedule.ts";
 
 /** The pause between two steps doubles from the first value to the second. */
 const POLL_MS = { first: 250, max: 5_000 } as const;
 /** An order that takes longer makes room for other names, and continues after its pause. */
 const ORDER_MS_MAX = 120_000;
+/** An issuer's replica may not know a new order or certificate yet. One more refusal than this ends the attempt. */
+const REFUSALS_MAX = 10;
 
 export interface OrderInit {
   readonly store: Store;
@@ -93,8 +96,14 @@ async function completed(
   { clock, signal }: OrderInit,
 ): Promise<string> {
   const deadline = clock.monotonic() + ORDER_MS_MAX;
+  let refusals = 0;
+  const afterError = (error: unknown): OrderStep => {
+    if (!isRefusal(error) || error instanceof FailedOrderError || ++refusals > REFUSALS_MAX)
+      throw error;
+    return { kind: "waiting", ...defined({ retryAfterMs: error.retryAfterMs }) };
+  };
   for (let pollMs: number = POLL_MS.first; ; pollMs = Math.min(2 * pollMs, POLL_MS.max)) {
-    const step = await issuer.advance(host, order, signal);
+    const step = await issuer.advance(host, order, signal).catch(afterError);
     if (step.kind === "issued") return step.chain;
     const waitMs = Math.max(pollMs, step.retryAfterMs ?? 0);
     if (clock.monotonic() + waitMs > deadline)
@@ -106,12 +115,12 @@ async function completed(
 function issuedOf(host: string, text: string, { clock, account }: OrderInit): Issued {
   const certificate = readServerCertificate(text);
   if (typeof certificate === "string" || !isValidFor(certificate, host))
-    throw new IssuerError("refused", "its certificate is not for the ordered name and key");
+    throw new FailedOrderError("refused", "its certificate is not for the ordered name and key");
   const { id, pem, notBeforeMs, notAfterMs } = certificate;
   const nowMs = clock.now();
   // It would be renewed at once, without end.
   if (notAfterMs <= nowMs)
-    throw new IssuerError("refused", "its certificate has expired by the leader's clock");
+    throw new FailedOrderError("refused", "its certificate has expired by the leader's clock");
   const { directory } = account;
   return { id, pem, directory, notBeforeMs, notAfterMs, renewAtMs: renewalTime(notAfterMs, nowMs) };
 }

@@ -6,8 +6,9 @@ import type {
   Failure,
   HostRecord,
   Issued,
+  OpenOrder,
 } from "../store/records/acme-records.ts";
-import { type IssuerError, NoLegoError, type RenewalWindow } from "./issuer.ts";
+import { FailedOrderError, type IssuerError, NoLegoError, type RenewalWindow } from "./issuer.ts";
 
 const MINUTE_MS = 60_000;
 const DAY_MS = 24 * 60 * MINUTE_MS;
@@ -20,6 +21,8 @@ const HOURLY_FAILURES_MAX = 5;
 const URGENT_PAUSE_MS = 15 * MINUTE_MS;
 /** Let's Encrypt's longest limit is for a week. A longer Retry-After is cut. */
 const RETRY_AFTER_MS_MAX = 8 * DAY_MS;
+/** An order is given up when the issuer has refused it for so long, as it does with one that has expired. */
+const REFUSED_MS_MAX = 20 * MINUTE_MS;
 /** A rate limit may be the account's, so it slows the other names too. */
 const AFTER_LIMIT_MS = 10_000;
 /** Certificates with a shorter life are renewed after half of it, others after two thirds. */
@@ -94,8 +97,6 @@ export function failedAttempt(
   const after = (ms: number) => (ms > 0 ? nowMs + ms : undefined);
   const times = { notBeforeMs: after(waitMs), pausesAllUntilMs: after(allWaitMs) };
   const failure: Failure = { kind, detail, ...defined(times) };
-  // The issuer may have made the certificate already.
-  const isOpen = kind !== "challenge" && kind !== "refused";
   const retryAtMs = nowMs + pauseMs(count, issued, nowMs);
   return {
     ...attempt,
@@ -104,8 +105,16 @@ export function failedAttempt(
     failedAtMs: [...(attempt.failedAtMs ?? []), nowMs].slice(-HOURLY_FAILURES_MAX),
     retryAtMs,
     failure,
-    ...defined({ order: isOpen ? order : undefined }),
+    ...defined({ order: order && keptOrder(order, error, nowMs) }),
   };
+}
+
+/** The issuer may have signed already, and only this order has the certificate's key. */
+function keptOrder(order: OpenOrder, error: IssuerError, nowMs: number): OpenOrder | undefined {
+  if (error instanceof FailedOrderError || error.kind === "challenge") return undefined;
+  if (error.kind !== "refused") return order;
+  const { refusedAtMs = nowMs } = order;
+  return nowMs - refusedAtMs < REFUSED_MS_MAX ? { ...order, refusedAtMs } : undefined;
 }
 
 function pauseMs(count: number, issued: Issued | undefined, nowMs: number): number {

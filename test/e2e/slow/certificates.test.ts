@@ -297,6 +297,34 @@ describe("certificates of host names", { skip }, () => {
     assert.equal(existsSync(swarm.manager.path(LEGO_DIRECTORY)), false);
   });
 
+  it("a zone's names share its wildcard, also through a return to the previous release", async () => {
+    await sh("weft acme dns example.com --wildcard --provider rfc2136 --secret dns");
+    assert.match(
+      leader.daemonLog(),
+      /program=weft .*object="zone example.com" fields=.*hasWildcard/,
+    );
+    await shows("weft acme status", /^\*\.example\.com +- +ACME +20\S+ \S+ +20/m);
+    const name = "private.example.com";
+    await label("shop", `host=${SHOP},${name}`);
+    await served(SHOP, await served(name));
+    assert.match(await sh(`weft acme renew ${name}`), /has a new certificate/);
+    assert.equal((await presented(leader, name)).subjectAltName, "DNS:*.example.com");
+    await shows("weft why shop", /healthy/);
+    assert.ok(!leader.daemonLog().includes(`host=${name}`));
+    await using previous = await EarlierVersion.extract(PREVIOUS_RELEASE);
+    await staysValid(name, async () => {
+      await leader.replaceDaemon(previous.program);
+      await swarm.allReady();
+      await shows(
+        "weft acme dns unused.test --wildcard --provider rfc2136 --secret dns",
+        /upgrade all managers/,
+      );
+      await leader.replaceDaemon(WEFT);
+      await shows("weft acme status", /^private\S+ +shop +\*\.example\.com /m);
+    });
+    await sh("weft acme dns --remove example.com");
+  });
+
   it("a name stays valid while another leader renews it", async () => {
     await staysValid(SHOP, async () => {
       await sh("docker node promote n2");

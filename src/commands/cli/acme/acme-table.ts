@@ -15,8 +15,8 @@ export function describeAcme({ Account, Zones = [], Certificates }: AcmeAnswer):
   if (Certificates.length === 0)
     return [account, ...zones, "no service has a host name with HTTPS"];
   const head = ["NAME", "SERVICE", "SOURCE", "EXPIRES (UTC)", "NEXT ORDER (UTC)"];
-  const rows = Certificates.map(({ Host, Service, Secret, ExpiresAt, NextOrderAt }) => [
-    ...[Host, Service, Secret === undefined ? "ACME" : `secret ${Secret}`],
+  const rows = Certificates.map(({ Host, Service, Secret, Wildcard, ExpiresAt, NextOrderAt }) => [
+    ...[Host, Service || "-", Secret === undefined ? (Wildcard ?? "ACME") : `secret ${Secret}`],
     ...[ExpiresAt, NextOrderAt].map((time) => time?.slice(0, 16).replace("T", " ") ?? "-"),
   ]);
   const problems = [...Map.groupBy(Certificates, ({ Problem }) => Problem)].flatMap(

@@ -1,7 +1,12 @@
 /** `weft acme` */
 
 import { readUserFile, textOfFile } from "../../../base/disk/user-files.ts";
-import type { AcmeAnswer, AcmeEnabledAnswer } from "../../../daemon/api/weft/http/acme-answer.ts";
+import { ConflictError } from "../../../base/errors.ts";
+import type {
+  AcmeAnswer,
+  AcmeDNSAnswer,
+  AcmeEnabledAnswer,
+} from "../../../daemon/api/weft/http/acme-answer.ts";
 import { certificatesIn } from "../../../shared/certificates/pem.ts";
 import { askDaemon } from "../ask-daemon.ts";
 import type { Command } from "../command.ts";
@@ -68,6 +73,10 @@ const OPTIONS = {
     kind: "boolean",
     help: "For dns: do not wait until the zone's name servers have the record",
   },
+  wildcard: {
+    kind: "boolean",
+    help: "For dns: order *.ZONE, and use it for the names directly below the zone",
+  },
   remove: { kind: "boolean", help: "For dns: use HTTP-01 for the zone again" },
   format: TABLE_FORMAT_OPTION,
   host: MANAGER_HOST_OPTION,
@@ -91,7 +100,7 @@ export const acmeCommand: Command = {
     retry: { options: ["host"], refuses },
     renew: { options: ["host", "all", "revoke"], refuses },
     dns: {
-      options: ["host", "provider", "secret", "resolver", "skip-propagation-check", "remove"],
+      options: ["host", "provider", "secret", "resolver", "skip-propagation-check", "wildcard", "remove"],
       refuses,
     },
     "dns --remove": { options: ["host", "remove"] },
@@ -168,7 +177,7 @@ async function retry({ host }: Options): Promise<readonly string[]> {
 }
 
 async function dns(options: Options, zones: readonly string[]): Promise<readonly string[]> {
-  const { host, provider, secret, resolver, remove } = options;
+  const { host, provider, secret, resolver, wildcard, remove } = options;
   if (zones.length === 0) throw new UsageError("expected a zone such as example.com");
   const json = {
     Zones: zones,
@@ -176,9 +185,14 @@ async function dns(options: Options, zones: readonly string[]): Promise<readonly
     Secret: secret,
     Resolvers: resolver,
     SkipPropagationCheck: options["skip-propagation-check"],
+    Wildcard: wildcard,
     Remove: remove,
   };
-  await askDaemon(host, "/weft/acme/dns", "POST", { json });
+  const answer = (await askDaemon(host, "/weft/acme/dns", "POST", { json })) as AcmeDNSAnswer;
   if (remove) return [`${zones.join(", ")}: removed. The certificates stay in use.`];
+  if (wildcard && !answer.Wildcard)
+    throw new ConflictError(
+      "the leader has stored the zone without --wildcard: upgrade all managers, and repeat the command",
+    );
   return [`Names in ${zones.join(", ")} use the challenge DNS-01. 'weft acme status' shows them.`];
 }

@@ -4,6 +4,12 @@ import { type IncomingMessage, request } from "node:http";
 import { duplexPair } from "node:stream";
 import { test } from "node:test";
 import { createLogger } from "../../../base/logger.ts";
+import { accountWith } from "../../../manager/acme/account.ts";
+import {
+  putAcmeAccount,
+  putDNSZones,
+  putHostRecord,
+} from "../../../manager/store/records/acme-records.ts";
 import { NotLeaderError } from "../../../shared/cluster/not-leader.ts";
 import { ask } from "../testing/fake-engine-api.ts";
 import { LoopbackApi } from "../testing/loopback-api.ts";
@@ -80,6 +86,42 @@ test("secrets, nodes, networks and the swarm have their names too", async () => 
     ),
     /^"POST \/swarm\/update rotateWorkerToken=true" status=200 object="swarm default" fields="?labels.a/,
   );
+});
+
+test("the proxies' settings, zones and certificates have their names too", async () => {
+  await using api = await start();
+  await api.backend.store.update((tx) => {
+    putAcmeAccount(tx, accountWith({ email: "me@example.com", directory: "" }));
+    putDNSZones(tx, [
+      {
+        name: "a.test",
+        provider: "",
+        secret: "",
+        resolvers: [],
+        skipsCheck: false,
+        hasWildcard: true,
+      },
+    ]);
+    const issued = {
+      id: "",
+      pem: VALUE,
+      directory: "",
+      notBeforeMs: 0,
+      notAfterMs: 0,
+      renewAtMs: 0,
+    };
+    putHostRecord(tx, { host: "*.a.test", issued });
+  });
+  for (const [path, body, change] of [
+    ["http", { AccessLog: true }, '"http settings" fields=accessLog'],
+    ["acme/renew", { All: true, Revoke: true }, '"certificate *.a.test" fields="key revoke"'],
+    ["acme/dns", { Zones: ["a.test"], Remove: true }, '"zone a.test" fields=remove'],
+    ["acme/disable", {}, '"acme account"'],
+  ] as const)
+    assert.equal(
+      await api.logged("POST", `/weft/${path}`, body),
+      `"POST /weft/${path}" status=200 object=${change}`,
+    );
 });
 
 test("the Engine's changes and reads of keys are logged, and other reads are not", async () => {

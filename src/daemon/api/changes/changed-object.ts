@@ -48,18 +48,18 @@ export function namingChanges(route: ApiRoute): ApiRoute {
   const handle = async (call: ApiCall) => {
     const before = find(call, kind, call.params["id"] ?? call.params["name"]);
     // A refused request has an object too.
-    setChange(call.response, kind, before, []);
+    if (before) setChange(call.response, nameOf(kind, before));
     const answer = await route.handle(call);
     const { ID, Id, Name } = recordOf(answer?.body);
     const after =
       find(call, kind, before?.id ?? stringOf(ID ?? Id ?? Name)) ??
       find(call, kind, before?.spec.name);
-    setChange(
-      call.response,
-      kind,
-      after,
-      before && after ? changedFields(before.spec, after.spec) : [],
-    );
+    if (after)
+      setChange(
+        call.response,
+        nameOf(kind, after),
+        before && changedFields(before.spec, after.spec),
+      );
     return answer;
   };
   return { ...route, handle };
@@ -70,21 +70,26 @@ export function changeOf(response: ServerResponse): Readonly<Record<string, stri
   return Object.fromEntries(new URLSearchParams(stringOf(response.getHeader(CHANGE_HEADER))));
 }
 
-/** A handler calls this itself for an object that the store does not have. */
+function nameOf(kind: string, { id, spec, description }: Found): string {
+  return `${kind} ${description?.hostname ?? spec.name ?? id}`;
+}
+
+/** A handler calls this itself for an object that is none of Docker's. */
 export function setChange(
   response: ServerResponse,
-  kind: string,
-  found: Found | undefined,
-  fields: readonly string[],
+  object: string,
+  fields: readonly string[] = [],
 ): void {
-  if (found === undefined || response.headersSent) return;
-  const object = cut(`${kind} ${found.description?.hostname ?? found.spec.name ?? found.id}`);
-  const change = new URLSearchParams({ object, ...present({ fields: cut(fields.join(" ")) }) });
+  if (response.headersSent) return;
+  const change = new URLSearchParams({
+    object: cut(object),
+    ...present({ fields: cut(fields.join(" ")) }),
+  });
   response.setHeader(CHANGE_HEADER, change.toString());
 }
 
 /** The paths of the fields that differ. A list counts as one field, because its items are values. */
-function changedFields(
+export function changedFields(
   before: unknown,
   after: unknown,
   path: readonly string[] = [],

@@ -43,11 +43,17 @@ function candidatesOf(snapshot: Snapshot, owner: string): readonly Candidate[] {
   const own = [named, keptCertificatesIn(snapshot).get(owner)].flatMap((each): Candidate[] =>
     each === undefined ? [] : [{ ...each, kind: "secret", owner }],
   );
-  const { issued } = hostRecordsIn(snapshot).get(owner) ?? {};
-  if (issued === undefined) return own;
-  const ordered: Candidate = { ...issued, kind: "issued", owner };
-  const isNamed = state?.kind === "acme" && issued.directory === acmeAccountIn(snapshot)?.directory;
-  return isNamed ? [ordered, ...own] : [...own, ordered];
+  const ordered = state?.kind === "acme" ? state.ordered : undefined;
+  const issued = [...new Set([ordered ?? owner, owner])].flatMap((name) => {
+    const found = hostRecordsIn(snapshot).get(name)?.issued;
+    return found === undefined ? [] : ({ ...found, kind: "issued", owner: name } as const);
+  });
+  const { current = [], earlier = [] } = Object.groupBy(issued, (each) =>
+    each.owner === ordered && each.directory === acmeAccountIn(snapshot)?.directory
+      ? "current"
+      : "earlier",
+  );
+  return [...current, ...own, ...earlier];
 }
 
 /** An issuer's new certificate counts even if the leader's clock is behind. */

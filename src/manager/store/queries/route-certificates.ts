@@ -7,6 +7,7 @@ import {
   type PemProblem,
   readServerCertificate,
   type ServerCertificate,
+  wildcardOver,
 } from "../../../shared/certificates/server-certificate.ts";
 import type { PayloadSpec, Secret, Service } from "../../../shared/cluster/objects.ts";
 import { hasRouteLabels, httpRoutesOf } from "../../../shared/cluster/routes/http-labels.ts";
@@ -26,6 +27,8 @@ export type SecretProblem = PemProblem | "indirect";
 export type HostState =
   | {
       readonly kind: "acme";
+      /** The name that is ordered: the host itself, or its zone's wildcard. */
+      readonly ordered: string;
       readonly record: HostRecord | undefined;
       readonly zone: DNSZone | undefined;
     }
@@ -50,20 +53,20 @@ export function securedHostsIn(snapshot: Snapshot): ReadonlyMap<string, TLSLabel
   return securedHostsOf(snapshot.list("service"));
 }
 
+/** Includes the zones' wildcards, which need no route. */
 export function hostStatesIn(snapshot: Snapshot): ReadonlyMap<string, HostState> {
-  const hosts = [...securedHostsIn(snapshot)];
-  return new Map(hosts.map(([host, label]) => [host, hostStateOf(snapshot, host, label)]));
+  const states = new Map<string, HostState>();
+  for (const { name, hasWildcard } of dnsZonesIn(snapshot))
+    if (hasWildcard) states.set(`*.${name}`, automaticState(snapshot, `*.${name}`));
+  for (const [host, label] of securedHostsIn(snapshot))
+    states.set(host, hostStateOf(snapshot, host, label));
+  return states;
 }
 
 /** `label`: from `securedHostsIn`. */
 export function hostStateOf(snapshot: Snapshot, host: string, label: TLSLabel): HostState {
   const written = label.secret;
-  if (written === undefined) {
-    const zone = zoneOf(snapshot, host);
-    if ((host.startsWith("*.") && zone === undefined) || canonicalAddress(host) !== undefined)
-      return { kind: "unorderable" };
-    return { kind: "acme", record: hostRecordsIn(snapshot).get(host), zone };
-  }
+  if (written === undefined) return automaticState(snapshot, host);
   const stored = tlsSecretOf(snapshot, label);
   if (stored === undefined) return { kind: "unusable", secret: written, problem: "missing" };
   const secret = stored.spec.name;
@@ -72,6 +75,15 @@ export function hostStateOf(snapshot: Snapshot, host: string, label: TLSLabel): 
   return isValidFor(found, host)
     ? { kind: "secret", secret, certificate: found }
     : { kind: "other-names", secret, found };
+}
+
+function automaticState(snapshot: Snapshot, host: string): HostState {
+  const zone = zoneOf(snapshot, host);
+  if ((host.startsWith("*.") && zone === undefined) || canonicalAddress(host) !== undefined)
+    return { kind: "unorderable" };
+  const wildcard = wildcardOver(host);
+  const ordered = zone?.hasWildcard && wildcard === `*.${zone.name}` ? wildcard : host;
+  return { kind: "acme", ordered, record: hostRecordsIn(snapshot).get(ordered), zone };
 }
 
 /** The innermost one. */

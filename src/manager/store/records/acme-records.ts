@@ -42,6 +42,8 @@ export interface DNSZone {
   readonly resolvers: readonly string[];
   /** lego does not ask the zone's name servers whether they have the challenge's record. */
   readonly skipsCheck: boolean;
+  /** The names directly below the zone share one wildcard certificate. A leader of 0.4.0 orders one for each. */
+  readonly hasWildcard?: boolean;
 }
 
 /** Writer: acme. A copy of a secret's certificate while it is served, because its label and its secret can change. */
@@ -106,6 +108,8 @@ export interface OpenOrder {
   readonly key: string;
   /** The thumbprint of the account that owns the order. */
   readonly thumbprint: string;
+  /** The end of its first attempt that the issuer has refused. */
+  readonly refusedAtMs?: number;
 }
 
 export interface Failure {

@@ -8,15 +8,18 @@ export interface AcmeAnswer {
     readonly Zone: string;
     readonly Provider: string;
     readonly Secret: string;
+    readonly Wildcard?: true;
   }[];
-  /** One for each host name of a route with HTTPS, sorted by name. */
+  /** One for each host name of a route with HTTPS and for each zone's wildcard, sorted by name. */
   readonly Certificates: readonly CertificateAnswer[];
 }
 
 export interface CertificateAnswer {
   readonly Host: string;
-  /** The service whose label chooses the certificate. */
+  /** The service whose label chooses the certificate. Empty for a wildcard without a route. */
   readonly Service: string;
+  /** The zone's wildcard, if the name uses its certificate. */
+  readonly Wildcard?: string;
   /** Absent for `weft.http.tls=auto`. */
   readonly Secret?: string;
   /** Of the certificate that clients get. Absent without one. */
@@ -36,4 +39,9 @@ export interface AcmeEnabledAnswer {
 
 export interface AcmeRenewAnswer {
   readonly Hosts: readonly string[];
+}
+
+export interface AcmeDNSAnswer {
+  /** Confirms the option, which a leader of 0.4.0 ignores. */
+  readonly Wildcard?: true;
 }

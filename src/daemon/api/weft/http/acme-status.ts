@@ -9,7 +9,7 @@ import { chooseCertificate } from "../../../../manager/store/queries/certificate
 import { orderConditions } from "../../../../manager/store/queries/order-conditions.ts";
 import {
   type HostState,
-  hostStateOf,
+  hostStatesIn,
   securedHostsIn,
 } from "../../../../manager/store/queries/route-certificates.ts";
 import {
@@ -28,13 +28,13 @@ export function getAcme(call: ApiCall): Answer {
   const account = acmeAccountIn(snapshot);
   const pausedMs =
     account === undefined ? 0 : pausedUntil(hostRecordsIn(snapshot).values(), account);
-  const hosts = [...securedHostsIn(snapshot)].sort(([a], [b]) => (a < b ? -1 : 1));
-  const certificates = hosts.map(([host, label]): CertificateAnswer => {
-    const state = hostStateOf(snapshot, host, label);
+  const hosts = [...hostStatesIn(snapshot)].sort(([a], [b]) => (a < b ? -1 : 1));
+  const certificates = hosts.map(([host, state]): CertificateAnswer => {
     const problem = certificateProblem(snapshot, host, state, nowMs);
     return defined({
       Host: host,
-      Service: label.service.spec.name,
+      Service: securedHostsIn(snapshot).get(host)?.service.spec.name ?? "",
+      Wildcard: state.kind === "acme" && state.ordered !== host ? state.ordered : undefined,
       Secret: "secret" in state ? state.secret : undefined,
       ExpiresAt: timeOf(chooseCertificate(snapshot, host, nowMs)?.notAfterMs),
       ...orderOf(snapshot, state, Math.max(nowMs, pausedMs)),
@@ -42,10 +42,11 @@ export function getAcme(call: ApiCall): Answer {
       Fix: problem?.fix,
     });
   });
-  const zones = dnsZonesIn(snapshot).map(({ name, provider, secret }) => ({
+  const zones = dnsZonesIn(snapshot).map(({ name, provider, secret, hasWildcard }) => ({
     Zone: name,
     Provider: provider,
     Secret: secret,
+    ...present({ Wildcard: hasWildcard }),
   }));
   const body: AcmeAnswer = {
     ...present({

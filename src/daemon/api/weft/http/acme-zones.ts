@@ -1,5 +1,6 @@
 /** `POST /weft/acme/dns`: the zones whose names are ordered with the challenge DNS-01. */
 import { isIP } from "node:net";
+import { present } from "../../../../base/data/defined.ts";
 import {
   ConflictError,
   InvalidParameterError,
@@ -15,8 +16,10 @@ import {
 } from "../../../../manager/store/records/acme-records.ts";
 import { parseHosts } from "../../../../shared/cluster/labels/http-values.ts";
 import { flag, required, struct, text, texts } from "../../../../shared/cluster/objects/schema.ts";
+import { changedFields, setChange } from "../../changes/changed-object.ts";
 import { type Answer, type ApiCall, readRequest } from "../../request/call.ts";
 import { requireLeader } from "../../request/manager.ts";
+import type { AcmeDNSAnswer } from "./acme-answer.ts";
 
 const zonesRequest = struct("weft.AcmeDNSRequest", {
   zones: required("Zones", texts, []),
@@ -24,14 +27,19 @@ const zonesRequest = struct("weft.AcmeDNSRequest", {
   secret: required("Secret", text, ""),
   resolvers: required("Resolvers", texts, []),
   skipsCheck: required("SkipPropagationCheck", flag, false),
+  hasWildcard: required("Wildcard", flag, false),
   remove: required("Remove", flag, false),
 });
 
 export async function postAcmeDNS(call: ApiCall): Promise<Answer> {
-  const { zones, remove, ...settings } = await readRequest(call, zonesRequest);
+  const { zones, remove, hasWildcard, ...settings } = await readRequest(call, zonesRequest);
   const { store } = requireLeader(call.context);
   const names = new Set(parseHosts(zones.join()).map((name) => name.replace(/^\*\./, "")));
-  const added = remove ? [] : [...names].map((name) => checkedZone({ name, ...settings }));
+  const object = `zone ${[...names].join(" ")}`;
+  setChange(call.response, object);
+  const added = remove
+    ? []
+    : [...names].map((name) => checkedZone({ name, ...settings, ...present({ hasWildcard }) }));
   if (added[0] !== undefined) {
     const { obstacle } = orderConditions(store.view(), added[0]);
     if (obstacle !== undefined) throw new InvalidParameterError(obstacle);
@@ -39,14 +47,22 @@ export async function postAcmeDNS(call: ApiCall): Promise<Answer> {
       throw new ConflictError(messageOf(error));
     });
   }
-  await store.update((tx) => {
+  const fields = await store.update((tx) => {
     const stored = dnsZonesIn(tx);
     const [unknown] = names.difference(new Set(stored.map(({ name }) => name)));
     if (remove && unknown !== undefined)
       throw new NotFoundError(`${unknown} is no zone: 'weft acme status' lists them`);
     putDNSZones(tx, [...stored.filter(({ name }) => !names.has(name)), ...added]);
+    return added.flatMap((zone) =>
+      changedFields(
+        stored.find(({ name }) => name === zone.name),
+        zone,
+      ),
+    );
   });
-  return { status: 200, body: {} };
+  setChange(call.response, object, remove ? ["remove"] : [...new Set(fields)]);
+  const body: AcmeDNSAnswer = present({ Wildcard: hasWildcard });
+  return { status: 200, body };
 }
 
 function checkedZone(zone: DNSZone): DNSZone {

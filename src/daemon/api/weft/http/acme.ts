@@ -31,6 +31,7 @@ import {
   texts,
   unlessEmpty,
 } from "../../../../shared/cluster/objects/schema.ts";
+import { changedFields, setChange } from "../../changes/changed-object.ts";
 import { type Answer, type ApiCall, readRequest } from "../../request/call.ts";
 import { requireLeader, requireManager } from "../../request/manager.ts";
 import type { AcmeEnabledAnswer, AcmeRenewAnswer } from "./acme-answer.ts";
@@ -40,6 +41,8 @@ const EMAIL = /^[\w.!$'*+=^`{|}~-]{1,64}@[a-z\d.-]{1,253}$/i;
 const TEXT_LENGTH_MAX = 2_000;
 /** It holds all public roots. */
 const ROOTS_LENGTH_MAX = 300_000;
+/** Its name in the log of changes. */
+const ACCOUNT = "acme account";
 
 interface EnableRequest {
   readonly email: string;
@@ -77,6 +80,7 @@ export async function postAcmeEnable(call: ApiCall): Promise<Answer> {
   try {
     const terms = await (await openIssuer({ ...account, bindingKey })).register(call.signal);
     await store.update((tx) => putAcmeAccount(tx, account));
+    setChange(call.response, ACCOUNT, changedFields(before, account));
     const body: AcmeEnabledAnswer = defined({ Terms: terms && plainLine(terms, TEXT_LENGTH_MAX) });
     return { status: 200, body };
   } catch (error) {
@@ -88,6 +92,7 @@ export async function postAcmeEnable(call: ApiCall): Promise<Answer> {
 
 export async function postAcmeDisable(call: ApiCall): Promise<Answer> {
   await requireManager(call.context).store.update(deleteAcmeAccount);
+  setChange(call.response, ACCOUNT);
   return { status: 200, body: {} };
 }
 
@@ -110,12 +115,19 @@ export async function postAcmeRenew(call: ApiCall): Promise<Answer> {
       ? [...states.keys()].filter((host) => whyNotRenewable(host, states.get(host)) === undefined)
       : hosts.flatMap(parseHosts);
     for (const host of chosen) {
-      const refusal = whyNotRenewable(host, states.get(host));
+      const state = states.get(host);
+      const refusal = whyNotRenewable(host, state);
       if (refusal !== undefined) throw refusal;
-      changeHostRecord(tx, host, (record) => withRequest(record, revoke, nowMs));
+      const ordered = state?.kind === "acme" ? state.ordered : host;
+      changeHostRecord(tx, ordered, (record) => withRequest(record, revoke, nowMs));
     }
     return { Hosts: [...new Set(chosen)].sort() };
   });
+  setChange(
+    call.response,
+    ["certificate", ...body.Hosts].join(" "),
+    revoke ? ["key", "revoke"] : ["key"],
+  );
   return { status: 200, body };
 }
 

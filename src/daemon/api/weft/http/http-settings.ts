@@ -5,6 +5,7 @@ import { findCluster } from "../../../../manager/store/queries/finders.ts";
 import { parseNetworks } from "../../../../shared/cluster/labels/address-values.ts";
 import { flag, list, optional, struct, text } from "../../../../shared/cluster/objects/schema.ts";
 import type { ProxySettings } from "../../../../shared/cluster/routes/proxy-settings.ts";
+import { changedFields, setChange } from "../../changes/changed-object.ts";
 import { type Answer, type ApiCall, readRequest } from "../../request/call.ts";
 import { requireManager } from "../../request/manager.ts";
 import type { HttpAnswer } from "./http-answer.ts";
@@ -21,7 +22,7 @@ export function getHttp(call: ApiCall): Answer {
 
 export async function postHttp(call: ApiCall): Promise<Answer> {
   const change = await readRequest(call, changeRequest);
-  await requireManager(call.context).store.update((tx) => {
+  const fields = await requireManager(call.context).store.update((tx) => {
     const cluster = findCluster(tx);
     if (cluster === undefined) throw new UnavailableError("the cluster is not initialized yet");
     const { trustHeaders, trustProxyProtocol, accessLog } = { ...cluster.proxy, ...change };
@@ -31,7 +32,9 @@ export async function postHttp(call: ApiCall): Promise<Answer> {
       accessLog,
     });
     tx.put("cluster", { ...cluster, proxy });
+    return changedFields(cluster.proxy, proxy);
   });
+  setChange(call.response, "http settings", fields);
   return getHttp(call);
 }
 

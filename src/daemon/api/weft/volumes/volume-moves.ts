@@ -77,7 +77,7 @@ export async function postVolumeMove(call: ApiCall): Promise<Answer> {
     const parts = createParts(tx, route, { name, network, identity, image, pin, now });
     beginMove(tx, { id, ...route, parts });
     const moved = `${route.volumes.join()} from ${route.from.name} to ${route.to.name}`;
-    setChange(call.response, "volume", { id, spec: { name: moved } }, []);
+    setChange(call.response, `volume ${moved}`);
     return answerOf(tx, id);
   });
 }
