@@ -1,5 +1,5 @@
 /**
- * Finds the requests that a rule of Traefik matches. Of a pattern only the fixed part counts, because an expression that
+ * Finds the requests that a rule of Traefik matches. Only a pattern's fixed part counts, because an expression that
  * is fast in Go can take exponential time in JavaScript. Pure.
  */
 import { onceForEach } from "../../../base/data/memo.ts";

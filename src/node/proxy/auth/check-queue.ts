@@ -6,7 +6,7 @@ const WAITING_MAX = { ofClient: 64, ofBusyRoute: 256, ofRoute: 1_024 } as const;
 
 export class CheckQueue {
   readonly #all = new Serial();
-  /** Of routes, and of their clients. Each has one place in the queue above it. */
+  /** Each route and each of its clients has a queue, with one place in the queue above it. */
   readonly #queues = new Map<string, { readonly serial: Serial; waiting: number }>();
 
   /** Undefined if the check is refused. */
