@@ -24,6 +24,7 @@ const WEFT = join(REPOSITORY, "bin/weft");
 const ROOTS = "/run/roots.crt";
 const WAIT_MS = 240_000;
 const [SHOP, LATE, WIKI] = ["shop.example.com", "late.example.com", "wiki.example.com"];
+const PRIVATE = "private.example.com";
 const DEPLOY = "docker stack deploy -c compose.yml wiki";
 const CREATE = `docker service create -d --name shop --label weft.http.host=${SHOP} --label weft.http.port=80 nginx`;
 
@@ -297,22 +298,25 @@ describe("certificates of host names", { skip }, () => {
     assert.equal(existsSync(swarm.manager.path(LEGO_DIRECTORY)), false);
   });
 
-  it("a zone's names share its wildcard, also through a return to the previous release", async () => {
-    await sh("weft acme dns example.com --wildcard --provider rfc2136 --secret dns");
+  it("a zone's names share its wildcard", async () => {
+    await sh(
+      `weft acme dns example.com --wildcard --provider rfc2136 --secret dns --resolver ${swarm.client().ip}`,
+    );
     assert.match(
       leader.daemonLog(),
       /program=weft .*object="zone example.com" fields=.*hasWildcard/,
     );
     await shows("weft acme status", /^\*\.example\.com +- +ACME +20\S+ \S+ +20/m);
-    const name = "private.example.com";
-    await label("shop", `host=${SHOP},${name}`);
-    await served(SHOP, await served(name));
-    assert.match(await sh(`weft acme renew ${name}`), /has a new certificate/);
-    assert.equal((await presented(leader, name)).subjectAltName, "DNS:*.example.com");
-    await shows("weft why shop", /healthy/);
-    assert.ok(!leader.daemonLog().includes(`host=${name}`));
+    await label("shop", `host=${SHOP},${PRIVATE}`);
+    await served(SHOP, await served(PRIVATE));
+    assert.equal((await presented(leader, PRIVATE)).subjectAltName, "DNS:*.example.com");
+    assert.doesNotMatch(await sh("weft acme status"), /^(shop|private)\S+[:,] /m);
+    assert.ok(!leader.daemonLog().includes(`host=${PRIVATE}`));
+  });
+
+  it("those names stay valid through a return to the previous release", async () => {
     await using previous = await EarlierVersion.extract(PREVIOUS_RELEASE);
-    await staysValid(name, async () => {
+    await staysValid(PRIVATE, async () => {
       await leader.replaceDaemon(previous.program);
       await swarm.allReady();
       await shows(

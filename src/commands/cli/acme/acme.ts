@@ -100,7 +100,15 @@ export const acmeCommand: Command = {
     retry: { options: ["host"], refuses },
     renew: { options: ["host", "all", "revoke"], refuses },
     dns: {
-      options: ["host", "provider", "secret", "resolver", "skip-propagation-check", "wildcard", "remove"],
+      options: [
+        "host",
+        "provider",
+        "secret",
+        "resolver",
+        "skip-propagation-check",
+        "wildcard",
+        "remove",
+      ],
       refuses,
     },
     "dns --remove": { options: ["host", "remove"] },

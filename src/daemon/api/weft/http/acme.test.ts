@@ -17,12 +17,12 @@ const authority = await TestAuthority.create();
 const account = accountWith({ email: "me@example.com", directory: "https://127.0.0.1:1/dir" });
 const post = (body: unknown) => ({ method: "POST", body: JSON.stringify(body) }) as const;
 
-async function storeRecords(): Promise<void> {
+async function storeRecords(host = "a.test"): Promise<void> {
   const times = { notBeforeMs: 0, renewAtMs: Date.UTC(2040, 0), notAfterMs: Date.UTC(2041, 0) };
   const issued = { id: "", pem: "PRIVATE", directory: account.directory, ...times };
   await api.backend.store.update((tx) => {
     putAcmeAccount(tx, account);
-    putHostRecord(tx, { host: "a.test", issued });
+    putHostRecord(tx, { host, issued });
   });
 }
 
@@ -138,4 +138,18 @@ test("a zone needs a provider and a readable secret, which then cannot be remove
   assert.match((await api.refusal("/secrets/dns", { method: "DELETE" }))[1], /in use by the chall/);
   await api.post("/weft/acme/dns", { Zones: ["*.a.test"], Remove: true });
   assert.deepEqual(await api.get("/weft/acme"), { Certificates: [] });
+});
+
+test("the renewal of a name with its zone's wildcard replaces that wildcard", async () => {
+  await storeRecords("*.a.test");
+  const zone = { name: "a.test", provider: "", secret: "dns", resolvers: [], skipsCheck: false };
+  await api.backend.store.update((tx) => putDNSZones(tx, [{ ...zone, hasWildcard: true }]));
+  await api.post("/weft/secrets/set", { Name: "dns", Data: btoa("A=1") });
+  await api.put(routedService("shop", "shop.a.test"));
+  assert.doesNotMatch(JSON.stringify(await api.get("/weft/acme")), /Problem|Renewal/);
+  await api.post("/weft/acme/renew", { Hosts: ["shop.a.test"] });
+  assert.partialDeepStrictEqual((await api.get("/weft/acme"))["Certificates"], [
+    { Host: "*.a.test", Service: "", Renewal: "running" },
+    { Host: "shop.a.test", Wildcard: "*.a.test", Renewal: "running" },
+  ]);
 });
