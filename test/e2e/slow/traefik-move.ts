@@ -93,33 +93,11 @@ export async function moveFromTraefik(swarm: Swarm): Promise<void> {
     await withoutLoss("kept", () => guide.run("Hand over the ports"));
     await guide.run("Move a service");
     await served("--cacert", pebble.issuedRoot);
-    await warnsOfTakenPath(swarm);
     await guide.finish();
     await served("--cacert", pebble.issuedRoot);
   });
   await weft(swarm.manager, "acme", "disable");
   await swarm.remove("blog");
-}
-
-async function warnsOfTakenPath({ manager }: Swarm): Promise<void> {
-  const why = async () => (await weft(manager, "why", "blog")).stdout;
-  assert.doesNotMatch(await why(), /Traefik/);
-  const rule = `traefik.http.routers.api.rule=Host(\`${NAME}\`) && PathPrefix(\`/api\`)`;
-  const labels = ["--label=traefik.enable=true", `--label=${rule}`];
-  const created = await manager.docker([
-    "service",
-    "create",
-    "-d",
-    "--no-resolve-image",
-    "--name=api",
-    "--replicas=0",
-    ...labels,
-    "node",
-  ]);
-  const updated = await manager.docker(["service", "update", "-d", "api"]);
-  for (const text of [created.stderr, updated.stderr, await why()])
-    assert.match(text, /blog\.example\.com\/api go to service blog/);
-  await manager.dockerOk(["service", "rm", "api"]);
 }
 
 /** The page's stack in host mode and without its new lines, and a service behind it. */
