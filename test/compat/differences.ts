@@ -21,6 +21,14 @@ export const CLI_20_DIFFERENCES: Readonly<Record<string, string>> = {
     "Docker lists the default address pool only if the swarm was created without a list of pools, as by this CLI.",
 };
 
+/** Commands for which today's Swarm differs from that of Engine 20.10, and Weft keeps the earlier answer. */
+export const AS_IN_ENGINE_20: readonly RegExp[] = [
+  // The error begins with a capital letter.
+  /--filter foo=bar$/,
+  // Only the nodes that run a task need the configuration network. Today's Swarm demands it on the manager too.
+  /\borphan\b|^docker service (ps|rm) lost\b/,
+];
+
 /** Features of services and swarms that Weft refuses, with the reason or an alternative. */
 export const UNSUPPORTED: Readonly<Record<string, string>> = {
   "services that install Engine plugins":

@@ -1,5 +1,6 @@
 /** Runs the steps in the lab, against Weft or against the host's Engine. */
 
+import type { Engines } from "../../src/lab/engines.ts";
 import type { Host } from "../../src/lab/host.ts";
 import type { RunOptions } from "../../src/lab/process.ts";
 import { compatLab } from "./host.ts";
@@ -9,11 +10,17 @@ import { type Answer, playSteps } from "./transcript.ts";
 /** Earlier CLIs always detach from a stack, and refuse the flag. */
 const STACK_DETACH_SINCE = 26;
 
-export async function playOnWeft(cli: string): Promise<readonly Answer[]> {
-  const { lab, host } = await compatLab();
+export async function playOnWeft(cli: string, engines?: Engines): Promise<readonly Answer[]> {
+  const { lab, host } = await compatLab(engines);
   await using _ = lab;
   await host.startDaemon();
   return await playOn(host, "weft", cli);
+}
+
+export async function playOnSwarm(cli: string, engines: Engines): Promise<readonly Answer[]> {
+  const { lab, host } = await compatLab(engines);
+  await using _ = lab;
+  return await playOn(host, "engine", cli);
 }
 
 export async function playOn(
