@@ -22,7 +22,7 @@ describe("several managers", { skip: (await labUnavailable()) ?? false }, () => 
   /** Off between two of the tests. */
   let lost: Host;
   before(async () => {
-    lab = await Lab.create({ hosts: 3, clients: 0, images: ["busybox"] });
+    lab = await Lab.create({ hosts: 3, clients: 0, images: ["busybox"], engines: "mixed" });
     await Promise.all(lab.hosts.map((host) => host.startDaemon()));
   });
   after(() => lab?.[Symbol.asyncDispose]());

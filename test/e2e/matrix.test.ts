@@ -47,7 +47,12 @@ describe("the client matrix", { skip }, () => {
   let lan6: string[];
 
   before(async () => {
-    swarm = await Swarm.create({ hosts: 2, ipv6: true, images: ["nginx", "busybox", "dns-cache"] });
+    swarm = await Swarm.create({
+      hosts: 2,
+      ipv6: true,
+      images: ["nginx", "busybox", "dns-cache"],
+      engines: "mixed",
+    });
     lan = swarm.hosts.map(({ ip }) => ip);
     lan6 = swarm.hosts.map(({ ipv6 }) => ipv6);
     const on = (host: string) => ["--constraint", `node.hostname==${host}`];

@@ -11,7 +11,7 @@ import { dockerCommands } from "./docker-commands.ts";
 describe("with Docker's CLI", { skip: (await labUnavailable()) ?? false }, () => {
   let lab: Lab;
   before(async () => {
-    lab = await Lab.create({ hosts: 2, clients: 0, images: ["busybox"] });
+    lab = await Lab.create({ hosts: 2, clients: 0, images: ["busybox"], engines: "mixed" });
     await Promise.all(lab.hosts.map((host) => host.startDaemon()));
   });
   after(() => lab?.[Symbol.asyncDispose]());

@@ -10,7 +10,7 @@ import { overlayNetworks } from "./overlay.ts";
 describe("services on two hosts", { skip: (await labUnavailable()) ?? false }, () => {
   let swarm: Swarm;
   before(async () => {
-    swarm = await Swarm.create({ hosts: 2, images: ["nginx", "busybox"] });
+    swarm = await Swarm.create({ hosts: 2, images: ["nginx", "busybox"], engines: "mixed" });
   });
   after(async () => await swarm?.[Symbol.asyncDispose]());
 

@@ -74,7 +74,13 @@ export class Places implements AsyncDisposable {
   }
 
   static async create(kind: ClusterKind): Promise<Places> {
-    const lab = await Lab.create({ hosts: 2, clients: 1, ipv6: true, images: ["busybox"] });
+    const lab = await Lab.create({
+      hosts: 2,
+      clients: 1,
+      ipv6: true,
+      images: ["busybox"],
+      engines: "mixed",
+    });
     const places = new Places(lab, kind);
     try {
       await places.#start();

@@ -50,11 +50,11 @@ describe("weft volume move", { skip: (await labUnavailable()) ?? false }, () => 
   }
 
   before(async () => {
-    swarm = new Swarm(await Lab.create({ hosts: 2, clients: 1, engine: false }));
+    swarm = new Swarm(await Lab.create({ hosts: 2, clients: 1, engine: false, engines: "mixed" }));
     [n1, n2] = [swarm.host(1), swarm.host(2)];
     for (const file of ["/etc/subuid", "/etc/subgid"])
       writeFileSync(n2.path(file), `nobody:${MAPPED_ROOT}:65536\nnogroup:${MAPPED_ROOT}:65536\n`);
-    writeFileSync(n2.path("/etc/docker/daemon.json"), '{"userns-remap": "nobody:nogroup"}');
+    n2.configureEngine({ "userns-remap": "nobody:nogroup" });
     await Promise.all(
       swarm.hosts.map(async (host) => {
         await host.startEngine();
