@@ -20,7 +20,7 @@ const INIT: SoakInit = {
   seed: 1,
   part: "stacks",
   ipv6: false,
-  engines: "own",
+  engines: "mixed",
   commit: undefined,
   only: OPERATIONS.map((name) => new RegExp(`^${name}$`)),
   managers: 3,
