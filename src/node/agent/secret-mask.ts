@@ -7,11 +7,6 @@ import { masked } from "../../base/text/masked.ts";
 import type { TaskStatus } from "../../shared/cluster/objects.ts";
 import type { Payloads } from "../../shared/protocol/assignment.ts";
 
-/** A secret may be a file with words such as "container". Shorter runs would mask those in every error. */
-const RUN_LENGTH = 16;
-/** A mask for a secret such as "1" or "root" would spoil errors, and show what the secret is. */
-const SECRET_LENGTH_MIN = 8;
-
 export class SecretMask {
   #secrets: Payloads["secrets"] = new Map();
 
@@ -43,9 +38,7 @@ export class SecretMask {
   }
 
   text(text: string): string {
-    const secrets = [...this.#secrets.values()]
-      .map((data) => Buffer.from(data).toString().trim())
-      .filter(({ length }) => length >= SECRET_LENGTH_MIN);
-    return secrets.length === 0 ? text : masked(text, secrets, RUN_LENGTH);
+    const secrets = Array.from(this.#secrets.values(), (data) => Buffer.from(data).toString());
+    return masked(text, secrets);
   }
 }

@@ -1,5 +1,7 @@
 /** The hosts that a service's settings and a program's errors name. */
+
 import { onceForEach } from "../../../base/data/memo.ts";
+import { UNRESOLVED_HOST } from "../../../base/text/unresolved-host.ts";
 import type { ContainerSpec, Service } from "../../../shared/cluster/objects.ts";
 import { update } from "../commands.ts";
 
@@ -38,15 +40,12 @@ export const hostsInSettings = onceForEach((spec: ContainerSpec): readonly Named
     .slice(0, HOSTS_MAX),
 );
 
-/** The words of BusyBox, curl, nginx, libpq, MySQL, Node.js, Go, Java, PHP and Python before a name that they cannot find. */
-const UNRESOLVED =
-  /(?:bad address|ENOTFOUND|EAI_AGAIN|: lookup|(?:not|n't|to) resolve(?: host(?: address)?:?| address)?|server can't find|translate host name|not found in upstream|UnknownHostException:|getaddrinfo for|Unknown (?:MySQL )?server host|Error -\d connecting to) ["'‘]?([\w.-]*\w)/g;
 const NO_CONNECTION = /refused|(?:n't|not|failed to|unable to) connect|no route to host/i;
 const ADDRESS = /\b(localhost|\d{1,3}(?:\.\d{1,3}){3})\b(?:(?::|['")]?,? \(?port[ =])(\d{1,5}))?/g;
 
 export function hostsInErrors(lines: readonly string[], spec: ContainerSpec): readonly NamedHost[] {
   return lines.flatMap((line) => {
-    const unresolved = hostsIn(line, UNRESOLVED);
+    const unresolved = hostsIn(line, UNRESOLVED_HOST);
     // The error may go on with the resolver's own address.
     if (unresolved.length > 0 || !NO_CONNECTION.test(line)) return unresolved;
     const addresses = hostsIn(line, ADDRESS).slice(-1);

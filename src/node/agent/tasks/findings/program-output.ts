@@ -4,8 +4,6 @@ import { masked } from "../../../../base/text/masked.ts";
 import { plainLine, plainText } from "../../../../base/text/plain-text.ts";
 import { ACCESS_ERROR, FINDING_LIMITS } from "../../../../shared/cluster/objects.ts";
 
-/** A text is masked where this many consecutive characters also occur in a secret. A secret may be a whole file. */
-const RUN_LENGTH = 8;
 const CUT = "…";
 /** A shell's error about a script with CRLF has the carriage return at the end of a word. */
 const QUOTED_RETURN = /\r(?=[:'"])/g;
@@ -14,7 +12,7 @@ const SYSTEM_ERROR = /\bE(?:NOTFOUND|AI_AGAIN|CONNREFUSED) |connection refused|n
 /** The last lines that are not empty. Long ones keep their beginning. An error stays although a stack trace follows it. */
 export function lastLines(output: string, secrets: readonly string[]): readonly string[] {
   const { logLines, lineLength } = FINDING_LIMITS;
-  const lines = masked(stripVTControlCharacters(output), secrets, RUN_LENGTH)
+  const lines = masked(stripVTControlCharacters(output), secrets)
     .replaceAll(QUOTED_RETURN, "\\r")
     .split("\n")
     .map((line) => plainText(line).trimEnd())
@@ -29,7 +27,7 @@ export function lastLines(output: string, secrets: readonly string[]): readonly 
 /** The output as one line. A long one keeps its end, where programs such as curl print the error. */
 export function oneLine(output: string, secrets: readonly string[]): string {
   const { outputLength } = FINDING_LIMITS;
-  const words = plainText(masked(stripVTControlCharacters(output), secrets, RUN_LENGTH)).split(" ");
+  const words = plainText(masked(stripVTControlCharacters(output), secrets)).split(" ");
   const line = words.filter((word) => word !== "").join(" ");
   const short = line.length > outputLength ? `${CUT}${line.slice(1 - outputLength)}` : line;
   return plainLine(short, outputLength);
