@@ -1,5 +1,7 @@
-/** Reads a service's networks, mounts and constraints. The page gets no variable, label or driver's option. */
+/** Reads a service's networks, mounts, constraints and certificates. The page gets no variable, label or driver's option. */
+
 import * as v from "valibot";
+import type { AcmeAnswer, CertificateAnswer } from "../../daemon/api/weft/http/acme-answer.ts";
 import type { ServiceSetup } from "./ui-state.ts";
 
 const texts = v.optional(v.array(v.string()), []);
@@ -14,6 +16,7 @@ const mount = v.object({
 });
 const inspected = v.object({
   Spec: v.object({
+    Name: v.string(),
     Networks: attachments,
     TaskTemplate: v.object({
       Networks: attachments,
@@ -31,7 +34,9 @@ export async function readSetup(
   const { Spec } = v.parse(inspected, await ask(`/services/${encodeURIComponent(serviceID)}`));
   const { Networks = Spec.Networks ?? [], ContainerSpec, Placement } = Spec.TaskTemplate;
   const known = Networks.length === 0 ? [] : v.parse(listedNetworks, await ask("/networks"));
+  const { Certificates } = (await ask("/weft/acme")) as AcmeAnswer;
   return {
+    certificates: Certificates.filter(({ Service }) => Service === Spec.Name).map(certificateText),
     networks: Networks.map(({ Target, Aliases }) => {
       const name = known.find(({ Id }) => Id === Target)?.Name ?? Target;
       return Aliases.length === 0 ? name : `${name}, as ${Aliases.join(", ")}`;
@@ -42,4 +47,8 @@ export async function readSetup(
     }),
     constraints: Placement.Constraints,
   };
+}
+
+function certificateText({ Host, ExpiresAt }: CertificateAnswer): string {
+  return `${Host}: ${ExpiresAt === undefined ? "none" : `valid until ${ExpiresAt.slice(0, 10)}`}`;
 }

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { OverviewTask } from "../../../daemon/api/weft/reports/overview-answer.ts";
 import { aCause, aNode, aService, aTask, stateWith } from "../testing/ui-objects.ts";
-import { endedTasks, lookOf, tasksOfService } from "./looks.ts";
+import { endedTasks, lookOf, tasksOfService, toneOfService } from "./looks.ts";
 import { mappedNodes } from "./node-list.ts";
 
 const STATE = stateWith(
@@ -69,4 +69,10 @@ test("failed and drained tasks are counted in steps of 15 seconds", () => {
     { at: 0, ports: { failed: [2, 0], ended: [1, 0] } },
     { at: 15_000, ports: { failed: [1, 0] } },
   ]);
+});
+
+test("a scheduled job gets its tick only after a run", () => {
+  const waiting = aService("backup", { Condition: "scheduled" });
+  assert.equal(toneOfService(waiting), "idle");
+  assert.equal(toneOfService({ ...waiting, Job: { Completed: 1, Failed: 0, Total: 1 } }), "done");
 });

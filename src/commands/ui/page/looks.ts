@@ -27,7 +27,9 @@ const SERVICE_TONES: Readonly<Record<OverviewService["Condition"], Tone>> = {
   stopped: "idle",
 };
 
-export function toneOfService({ Condition }: OverviewService): Tone {
+export function toneOfService({ Condition, Job }: OverviewService): Tone {
+  // A tick would claim that a run has succeeded.
+  if (Condition === "scheduled" && !Job?.Completed) return "idle";
   // A later version may add a condition.
   return SERVICE_TONES[Condition] ?? "unknown";
 }

@@ -62,6 +62,7 @@ function Facts({ service }: Pick<ServiceDetailProps, "service">) {
     Scaling: service.Scaling?.join("\n"),
     Image,
     Hosts: Routes.join("\n"),
+    Certificates: setup?.certificates.join("\n"),
     Ports: ports.join(", "),
     Floating: Floating.map(
       ({ Address, Holder }) => `${Address} on ${Holder?.Hostname ?? "no node"}`,
