@@ -336,6 +336,12 @@ const PROBLEMS: readonly (readonly [string, HostFacts, "warn" | "fail", RegExp])
     "warn",
     /fd5a:9c3e::\/32, which overlaps with the mesh's fd5a:9c3e:71b2::\/64/,
   ],
+  [
+    "an overlay network within the LAN",
+    { ...well, overlaySubnets: [{ network: "back", subnet: "192.168.99.0/26" }] },
+    "warn",
+    /network back overlaps the host's route to 192\.168\.99\.0\/24/,
+  ],
   ["an MTU black hole", withPeer({ full: false, underlayFull: false }), "fail", /MTU black hole/],
   ["a closed tunnel", withPeer({ full: false, small: false }), "fail", /4789\/udp is closed/],
   [

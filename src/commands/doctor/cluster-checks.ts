@@ -1,6 +1,7 @@
 /** Judges the facts about a host's cluster: its managers, its nodes, and the packets between them. Pure. */
 
 import { SKEW_MS_MAX } from "../../manager/dispatcher/nodes/network-messages.ts";
+import { hiddenRoutes, hiddenRouteText } from "../../shared/cluster/networks/hidden-routes.ts";
 import { subnetsOverlap } from "../../shared/cluster/networks/subnet-overlap.ts";
 import { LEFT_MESSAGE } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { riskText, STAY_ADVICE } from "../../shared/cluster/volumes/local-volumes.ts";
@@ -28,6 +29,7 @@ export function clusterFindings(facts: HostFacts): Finding[] {
     ...facts.nodes.filter(({ message }) => !isOwnWarning(message, facts)).flatMap(node),
     ...severalManagers(facts),
     ...volumes(facts),
+    ...overlays(facts),
     ...(facts.gossip === undefined
       ? []
       : [...gossip(facts.gossip, facts.mesh), ...checksums(facts.gossip)]),
@@ -45,6 +47,13 @@ function volumes({ servicesAtRisk = [] }: HostFacts): Finding[] {
       `${STAY_ADVICE}. The policy 'leave' accepts the risk`,
     ),
   ];
+}
+
+function overlays({ overlaySubnets = [], hostRoutes }: HostFacts): Finding[] {
+  const fix = "if the tasks need such a server, move them to a network with another --subnet";
+  return hiddenRoutes(overlaySubnets, hostRoutes).map((hidden) =>
+    warn("networks", hiddenRouteText(hidden), fix),
+  );
 }
 
 function noMesh({ member, missingTools }: HostFacts): Finding[] {

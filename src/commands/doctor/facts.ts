@@ -1,6 +1,7 @@
 /** The facts about a host. probe.ts collects them, checks.ts judges them. */
 
 import type { DiskSpace } from "../../base/disk/disk-space.ts";
+import type { OverlaySubnet } from "../../shared/cluster/networks/hidden-routes.ts";
 import type { ManagerWarning } from "../../shared/cluster/nodes/manager-warning.ts";
 import type { HostProblem } from "../../shared/cluster/objects/host-problem.ts";
 import type { ProxyFacts } from "./probe-proxy.ts";
@@ -128,6 +129,8 @@ export interface HostFacts {
   readonly forwarding: boolean;
   readonly hasDefaultRoute: boolean;
   readonly hostRoutes: readonly string[];
+  /** A worker knows only the networks of its own containers. */
+  readonly overlaySubnets?: readonly OverlaySubnet[];
   /** Weft's own ports that a process uses, as "2377/tcp". */
   readonly takenPorts: readonly string[];
   /** Undefined when the Engine does not answer. */

@@ -4,6 +4,8 @@
  */
 
 import { hostOf } from "../../base/net/host-port.ts";
+import type { OverlaySubnet } from "../../shared/cluster/networks/hidden-routes.ts";
+import { decodeNetworks } from "../../shared/docker/engine-objects.ts";
 import {
   decoder,
   flag,
@@ -55,6 +57,15 @@ const decodePolicy = decoder(object({ AtRisk: texts }));
 
 export async function readServicesAtRisk(ask: AskDaemon): Promise<readonly string[]> {
   return decodePolicy((await answerOf(ask, "/weft/volumes/policy")) ?? {}).AtRisk;
+}
+
+/** Without the ingress network. Unlike the other calls, this one needs the Engine. */
+export async function readOverlaySubnets(ask: AskDaemon): Promise<readonly OverlaySubnet[]> {
+  return decodeNetworks(await answerOf(ask, "/networks"))
+    .filter(({ Driver, Ingress }) => Driver === "overlay" && !Ingress)
+    .flatMap(({ Name, IPAM }) =>
+      IPAM.Config.flatMap(({ Subnet }) => (Subnet ? { network: Name, subnet: Subnet } : [])),
+    );
 }
 
 /** Undefined when the node has just left its cluster, or its daemon has no such call. */

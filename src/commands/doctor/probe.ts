@@ -7,13 +7,13 @@ import { join } from "node:path";
 import { messageOf } from "../../base/errors.ts";
 import { engineSocketOf, isClusterSocket } from "../../base/net/engine-socket.ts";
 import { isNftables } from "../../daemon/host/host-forwarding.ts";
-import { hasDefaultRoute, readHostRoutes } from "../../daemon/host/host-routes.ts";
 import { openNft } from "../../kernel/nft/open-nft.ts";
 import { runTool } from "../../kernel/system/run.ts";
 import { readSysctl } from "../../kernel/system/sysctl.ts";
 import { checkEtcd } from "../../manager/etcd/etcd-version.ts";
 import { forwardingProblems } from "../../node/agent/host/host-checks.ts";
 import { hostProbes } from "../../node/agent/host/host-probes.ts";
+import { hasDefaultRoute, readHostRoutes } from "../../node/agent/host/host-routes.ts";
 import {
   chainOf,
   dropsWithoutEngine,
@@ -35,6 +35,7 @@ import {
   readGossip,
   readMember,
   readNodes,
+  readOverlaySubnets,
   readServicesAtRisk,
 } from "./probe-daemon.ts";
 import { probeEncryption } from "./probe-encryption.ts";
@@ -100,6 +101,7 @@ export async function probeHost({ engineSocket, askDaemon, etcd }: ProbeInit): P
     gossip,
     encryption,
     nodes,
+    overlaySubnets: member?.state === "active" ? await readOverlaySubnets(askDaemon) : [],
     servicesAtRisk: member?.isManager === true ? await readServicesAtRisk(askDaemon) : [],
     proxy: await probeProxy(isRoot),
     etcdProblem: await etcdProblem(etcd),

@@ -4,10 +4,10 @@ import { rotateJoinToken } from "../../manager/ca/cluster-ca.ts";
 import { SECRET_PROVIDER } from "../../manager/dispatcher/secrets/secret-provider.ts";
 import type { Store } from "../../manager/store/store.ts";
 import type { StoreKeys } from "../../manager/store/store-keys.ts";
+import { readHostRoutes } from "../../node/agent/host/host-routes.ts";
 import { NotLeaderError } from "../../shared/cluster/not-leader.ts";
 import type { Plugins } from "../../shared/plugins/plugins.ts";
 import type { ManagerBackend } from "../api/request/backend.ts";
-import { readHostRoutes } from "../host/host-routes.ts";
 import type { LeaderRole } from "./leader-role.ts";
 
 export interface ManagerBackendInit {

@@ -6,6 +6,7 @@
  * object's identity. Pass the same object on wherever nothing has changed.
  */
 
+import type { HiddenRoute } from "../../shared/cluster/networks/hidden-routes.ts";
 import { MTU_ETHERNET } from "../../shared/cluster/networks/network-constants.ts";
 import type { FloatingStatus } from "../../shared/cluster/objects/floating-status.ts";
 import type { HostProblem } from "../../shared/cluster/objects/host-problem.ts";
@@ -67,6 +68,7 @@ export interface NodeFacts {
   readonly proxyPorts: readonly number[];
   readonly proxyProblems: readonly ProxyProblem[];
   readonly failingRoutes: readonly FailingRoute[];
+  readonly hiddenRoutes: readonly HiddenRoute[];
   readonly hostProblems: readonly HostProblem[];
   /** The mesh has IPv6 on this host. Undefined until the kernel has a mesh. */
   readonly ipv6: boolean | undefined;
@@ -185,7 +187,7 @@ export interface Writers {
   NodeDescriber: "description" | "engine";
   NodeVolumes: "csi" | "volumes";
   DeviceWatch: "devices";
-  HostWatch: "hostProblems";
+  HostWatch: "hostProblems" | "hiddenRoutes";
   LinkWatch: "lostLinks";
   FloatingAddresses: "floating";
 }
@@ -224,6 +226,7 @@ const NOTHING_KNOWN: NodeFacts = {
   proxyPorts: [],
   proxyProblems: [],
   failingRoutes: [],
+  hiddenRoutes: [],
   hostProblems: [],
   ipv6: undefined,
   uplinkMTU: MTU_ETHERNET,

@@ -76,6 +76,7 @@ export class NodeDescriber implements Startable {
         "isEngineStopping",
         "proxyProblems",
         "failingRoutes",
+        "hiddenRoutes",
         "hostProblems",
         "floating",
         "isShuttingDown",
@@ -185,7 +186,8 @@ export class NodeDescriber implements Startable {
     const { facts, hostname, publishDefault = [] } = this.#components;
     const { engine, description, kernelProblems, encryption, csi, volumes, uplinkMTU } = facts.now;
     if (engine === undefined || encryption === undefined || !this.#isKnown) return;
-    const { devices, failingRoutes, floating, hostProblems, proxyProblems } = facts.now;
+    const { devices, failingRoutes, floating, hiddenRoutes, hostProblems, proxyProblems } =
+      facts.now;
     const found = this.#interfaces();
     const { keepsContainers: _keeps, ...ofEngine } = engine;
     const runtimeProblem = this.#runtimeProblem;
@@ -205,7 +207,7 @@ export class NodeDescriber implements Startable {
       ...present({ floating, isShuttingDown: facts.now.isShuttingDown }),
       ...present({ isEngineStopping: facts.now.isEngineStopping }),
       ...defined({ runtimeProblem, survivingTasks, localVolumes: this.#localVolumes.names }),
-      ...present({ failingRoutes, hostProblems, kernelProblems, proxyProblems }),
+      ...present({ failingRoutes, hiddenRoutes, hostProblems, kernelProblems, proxyProblems }),
     };
     if (JSON.stringify(next) !== JSON.stringify(description)) facts.set("description", next);
   }

@@ -6,6 +6,7 @@ import { readSysctl } from "../../../kernel/system/sysctl.ts";
 import type { Forwarding } from "../../datapath/index.ts";
 import { hasSCTP } from "../../keeper/ports/sctp-port.ts";
 import { PROXY_DIRECTORY, processNumbers } from "../../proxy/process-files.ts";
+import { readHostRoutes } from "./host-routes.ts";
 
 export interface Connections {
   readonly count: number;
@@ -25,6 +26,8 @@ export interface HostProbes {
   /** Loads the kernel's module. */
   hasSCTP(): boolean;
   runsProxy(): boolean;
+  /** The networks to which the host has a route. */
+  routes(): readonly string[];
   /** Starts two Python programs. */
   firewalls(): Promise<FirewallStates>;
   /** When a firewall last wrote its settings, in milliseconds since 1970. */
@@ -47,6 +50,7 @@ export const hostProbes: Omit<HostProbes, "forwarding"> = {
     return max > 0 ? { count, max } : undefined;
   },
   hasSCTP,
+  routes: readHostRoutes,
   runsProxy: () => processNumbers(PROXY_DIRECTORY).length > 0,
   firewalls: async () => ({
     firewalld: await outputOf("firewall-cmd", "--list-all"),

@@ -2,6 +2,7 @@
 
 import type { Clock, Timer } from "../../../base/clock.ts";
 import type { Logger } from "../../../base/logger.ts";
+import { type HiddenRoute, hiddenRoutes } from "../../../shared/cluster/networks/hidden-routes.ts";
 import type { HostProblem } from "../../../shared/cluster/objects/host-problem.ts";
 import { servesSCTP } from "../../../shared/cluster/ports/target-ports.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
@@ -14,6 +15,10 @@ import type { HostProbes } from "./host-probes.ts";
 export const HOST_CHECK_MS = 10_000;
 /** Firewalls whose files have not changed are asked again after this time. */
 const FIREWALL_CHECK_MS = 300_000;
+/** A host may have very many routes, so they are read again only after this time. */
+const ROUTE_CHECK_MS = 60_000;
+/** Further hidden routes are not reported. */
+const HIDDEN_ROUTES_MAX = 32;
 
 export interface HostWatchComponents {
   readonly facts: FactsOf<"HostWatch">;
@@ -27,6 +32,7 @@ export class HostWatch {
   readonly #components: HostWatchComponents;
   #timer: Timer | undefined;
   #firewalls: { readonly at: number; readonly problems: readonly HostProblem[] } | undefined;
+  #routes: { readonly at: number; readonly networks: readonly string[] } | undefined;
   /** The running Engine has had rules. Only this shows a flush before the next container starts. */
   #hadEngineRules = false;
 
@@ -53,6 +59,8 @@ export class HostWatch {
 
   async #check(): Promise<void> {
     const { facts, runtime, probes } = this.#components;
+    const hidden = this.#hiddenRoutes();
+    if (!sameValue(hidden, facts.now.hiddenRoutes)) facts.set("hiddenRoutes", hidden);
     const problems = [
       ...(await runtime.disks()).flatMap(diskProblems),
       ...flowProblems(probes.connections()),
@@ -63,6 +71,18 @@ export class HostWatch {
     ];
     if (this.#timer && !sameValue(problems, facts.now.hostProblems))
       facts.set("hostProblems", problems);
+  }
+
+  #hiddenRoutes(): readonly HiddenRoute[] {
+    const { facts, probes, clock } = this.#components;
+    const overlays = (facts.now.mesh?.networks ?? []).flatMap(({ kind, name, subnets }) =>
+      kind === "ingress" ? [] : subnets.map((subnet) => ({ network: name, subnet })),
+    );
+    if (overlays.length === 0) return [];
+    const at = clock.monotonic();
+    if (this.#routes === undefined || at - this.#routes.at >= ROUTE_CHECK_MS)
+      this.#routes = { at, networks: probes.routes() };
+    return hiddenRoutes(overlays, this.#routes.networks).slice(0, HIDDEN_ROUTES_MAX);
   }
 
   #forwardingProblems(): readonly HostProblem[] {

@@ -10,6 +10,7 @@ export function quietProbes(): AgentComponents["probes"] {
     connections: () => undefined,
     forwarding: () => ({ drops: false, engineRules: "present" }),
     hasSCTP: () => true,
+    routes: () => [],
     runsProxy: () => false,
     firewalls: async () => ({}),
     firewallsChangedAt: () => 0,

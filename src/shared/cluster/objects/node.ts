@@ -2,6 +2,7 @@
 
 import { InvalidParameterError } from "../../../base/errors.ts";
 import type { NodeID } from "../../../base/ids.ts";
+import type { HiddenRoute } from "../networks/hidden-routes.ts";
 import type { FloatingStatus } from "./floating-status.ts";
 import type { HostProblem } from "./host-problem.ts";
 import type { Labels, ObjectMeta } from "./meta.ts";
@@ -154,6 +155,8 @@ export interface NodeDescription {
   /** The Engine stops or restarts, so the node gets no new tasks. */
   readonly isEngineStopping?: true;
   readonly hostProblems?: readonly HostProblem[];
+  /** Separate from `hostProblems`, because managers of 0.4.0 cannot read a stored problem of an unknown kind. */
+  readonly hiddenRoutes?: readonly HiddenRoute[];
   /** Rules of the mesh that the node's kernel refuses, one sentence each. */
   readonly kernelProblems?: readonly string[];
   /** Absent while the node's HTTP proxy serves all routes, or is not needed. */

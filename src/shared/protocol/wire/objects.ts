@@ -154,6 +154,7 @@ const nodeDescription = v.object({
   isEngineStopping: v.exactOptional(v.literal(true)),
   survivingTasks: v.exactOptional(texts),
   hostProblems: v.exactOptional(hostProblems),
+  hiddenRoutes: v.exactOptional(v.array(v.object({ network: text, subnet: text, route: text }))),
   kernelProblems: v.exactOptional(texts),
   proxyProblems: v.exactOptional(proxyProblems),
   failingRoutes: v.exactOptional(failingRoutes),

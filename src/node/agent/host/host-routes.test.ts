@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { makeRoute } from "../../kernel/routes/testing/host-objects.ts";
+import { makeRoute } from "../../../kernel/routes/testing/host-objects.ts";
 import { hasDefaultRoute, networksOf, parseResolvers } from "./host-routes.ts";
 
 test("the host's networks are those of its routes, without the default route and Weft's own", () => {

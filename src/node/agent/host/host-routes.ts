@@ -2,10 +2,10 @@
 
 import { existsSync, readFileSync } from "node:fs";
 import { isIPv4 } from "node:net";
-import { isOfIPv6 } from "../../base/net/ip-address.ts";
-import { type HostRoute } from "../../kernel/routes/network-objects.ts";
-import { thisHost } from "../../kernel/routes/this-host.ts";
-import { LINK } from "../../shared/mesh/kernel-names.ts";
+import { isOfIPv6 } from "../../../base/net/ip-address.ts";
+import { type HostRoute } from "../../../kernel/routes/network-objects.ts";
+import { thisHost } from "../../../kernel/routes/this-host.ts";
+import { LINK } from "../../../shared/mesh/kernel-names.ts";
 
 /**
  * The longest prefix of a default route. VPNs often add two routes with the prefix length 1, which cover all addresses
