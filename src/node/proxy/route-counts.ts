@@ -5,7 +5,7 @@
 
 import { join } from "node:path";
 import { readIfPresent } from "../../base/disk/files.ts";
-import { LATENCY_KEY_FACTOR, REJECTED_BUCKET } from "./haproxy-config.ts";
+import { ERRED_BUCKET, LATENCY_KEY_FACTOR, REJECTED_BUCKET } from "./haproxy-config.ts";
 import { BACKEND_KINDS } from "./haproxy-tables.ts";
 import { write } from "./memory-file.ts";
 import { LATENCY_BOUNDS_MS, type RouteCounts, STATUS_CLASSES } from "./proxy.ts";
@@ -25,9 +25,11 @@ export interface RawCounts {
 
 /** The requests that the proxy has tried to pass to a task. */
 export interface Outcomes {
-  /** With any status but 400. */
+  /** With any status but 400 and 5xx. */
   readonly answered: number;
   readonly rejected: number;
+  /** With a 5xx status from the task. */
+  readonly erred: number;
   /** The connection failed, or the response was missing or invalid. */
   readonly unanswered: number;
 }
@@ -54,8 +56,9 @@ export async function readCounts(
       (_, bucket) => latencies.get(index * LATENCY_KEY_FACTOR + bucket) ?? 0,
     );
     const rejected = latencies.get(index * LATENCY_KEY_FACTOR + REJECTED_BUCKET) ?? 0;
-    const answered = buckets.reduce((sum, count) => sum + count) - rejected;
-    const outcomes = { answered, rejected, unanswered: total("econ") + total("eresp") };
+    const erred = latencies.get(index * LATENCY_KEY_FACTOR + ERRED_BUCKET) ?? 0;
+    const answered = buckets.reduce((sum, count) => sum + count) - rejected - erred;
+    const outcomes = { answered, rejected, erred, unanswered: total("econ") + total("eresp") };
     return { serviceID, index, numbers: [...requests, ...buckets], routeID, outcomes };
   });
 }

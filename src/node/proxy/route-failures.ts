@@ -8,6 +8,8 @@ import type { Outcomes } from "./route-counts.ts";
 
 /** Tasks that have answered before count as failing after so many failures in a row. */
 const LAPSES_MIN = 3;
+/** A healthy program sends 400 or 5xx at times. So many of them without another response count as a failure. */
+export const ERRORS_MIN = 5;
 /** Failures are forgotten after this time, because the node may get no further request. */
 export const FAILURE_MEMORY_MS = 300_000;
 
@@ -57,13 +59,15 @@ function continued(known: History | undefined, fresh: History): History {
   if (known?.servers !== fresh.servers) return fresh;
   const { last, changedAt } = fresh;
   if (last.answered !== known.last.answered) return { ...fresh, hasAnswered: true };
-  if (!sameValue(last, known.last)) return { ...known, last, changedAt };
+  const hasAnswered = known.hasAnswered || last.erred !== known.last.erred;
+  if (!sameValue(last, known.last)) return { ...known, hasAnswered, last, changedAt };
   return changedAt - known.changedAt < FAILURE_MEMORY_MS ? known : { ...known, before: last };
 }
 
 function failureOf({ hasAnswered, before, last }: History): FailingRoute["kind"] | undefined {
   const unanswered = last.unanswered - before.unanswered;
+  if (last.erred - before.erred >= ERRORS_MIN) return "erring";
   if (hasAnswered) return unanswered >= LAPSES_MIN ? "lapsed" : undefined;
-  if (last.rejected > before.rejected) return "rejected";
+  if (last.rejected - before.rejected >= ERRORS_MIN) return "rejected";
   return unanswered > 0 ? "unanswered" : undefined;
 }

@@ -1,10 +1,12 @@
 /** What requests experience at one HAProxy that runs throughout. */
+
 import assert from "node:assert/strict";
 import { createHash, randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { after, before, it } from "node:test";
 import { until } from "../../../src/lab/until.ts";
 import type { ProxyServer } from "../../../src/node/proxy/proxy.ts";
+import { ERRORS_MIN } from "../../../src/node/proxy/route-failures.ts";
 import { ask, http2Session, presented, respond, startLoad, tally, webSocket } from "./clients.ts";
 import { certificate, ProxyHost, route, SOURCE } from "./proxy-host.ts";
 import type { Task } from "./tasks.ts";
@@ -28,7 +30,7 @@ export function requestCases(root?: string): void {
     assert.deepEqual([starts.length, troubles], [1, []]);
   });
 
-  it("finds the routes whose tasks speak another protocol", async () => {
+  it("finds the routes whose tasks speak another protocol, or send only errors", async () => {
     const dropping = await host.task("dropping");
     dropping.isDropping = true;
     await host.apply([
@@ -50,7 +52,14 @@ export function requestCases(root?: string): void {
     assert.deepEqual(await host.proxy.failingRoutes(), [
       { serviceID: "plain", kind: "unanswered" },
       { serviceID: "closing", kind: "unanswered" },
+    ]);
+    for (let count = 1; count < ERRORS_MIN; count++) {
+      await ask("http://picky.test/status/400");
+      await ask("http://sad.test/status/500");
+    }
+    assert.deepEqual((await host.proxy.failingRoutes()).slice(2), [
       { serviceID: "picky", kind: "rejected" },
+      { serviceID: "sad", kind: "erring" },
     ]);
   });
 

@@ -36,9 +36,9 @@ export interface FailingRoute {
   readonly name?: string;
   /**
    * `unanswered`: its present tasks have never sent a response. `rejected`: they have only sent status 400. `lapsed`:
-   * they have stopped responding.
+   * they have stopped responding. `erring`: their last responses all had a status of 500 or more.
    */
   readonly kind: (typeof ROUTE_FAILURES)[number];
 }
 
-export const ROUTE_FAILURES = ["unanswered", "rejected", "lapsed"] as const;
+export const ROUTE_FAILURES = ["unanswered", "rejected", "lapsed", "erring"] as const;
