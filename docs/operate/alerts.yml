@@ -21,6 +21,11 @@ groups:
         for: 10m
         annotations:
           { summary: "{{ $labels.service }} has the problem {{ $labels.kind }}. Run 'weft why'." }
+      - alert: WeftServerErrors
+        expr: max by (service) (weft_service_problems{kind="server-errors"})
+        for: 2m
+        annotations:
+          { summary: "A host name of {{ $labels.service }} answers only 5xx. Run 'weft why'." }
       - alert: WeftDataElsewhere
         expr: max by (service) (weft_service_problems{kind="data-elsewhere"})
         for: 1m
@@ -39,6 +44,11 @@ groups:
         expr: max by (node, node_id) (weft_node_ready) == 0
         for: 2m
         annotations: { summary: "The node {{ $labels.node }} is not ready." }
+      - alert: WeftDiskLow
+        expr: max by (node, path) (weft_node_disk_low)
+        for: 2m
+        annotations:
+          { summary: "The disk of {{ $labels.path }} on {{ $labels.node }} is nearly full." }
       - alert: WeftDaemonDown
         expr: up{job="weft"} == 0 or weft_session_up == 0
         for: 2m

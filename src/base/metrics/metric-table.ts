@@ -72,6 +72,12 @@ export const CLUSTER_METRICS = {
     "End of the validity of a host name's certificate.",
     "host",
   ),
+  weft_node_disk_low: gauge(
+    "1 for each disk that a node reports as full or nearly full. Other disks have no series.",
+    "node",
+    "node_id",
+    "path",
+  ),
   weft_node_ready: gauge(
     "1 if the node is ready. A node that has left has 0 until `docker node rm`.",
     "node",

@@ -246,7 +246,7 @@ export const API_ROUTES: readonly ApiRoute[] = [
     "GET",
     "/weft/why",
     getWhy,
-    "says what is wrong with each service, or with the one in `service`, and what to do",
+    "says what is wrong with each service, or with the one in `service`, and what to do. `name` also takes a stack or node",
   ),
   weft(
     "GET",

@@ -4,8 +4,9 @@ import { setImmediate } from "node:timers/promises";
 import { type MetricFamily, type MetricSample, metric } from "../../base/metrics/metrics.ts";
 import type { Cause } from "../../manager/causes/cause.ts";
 import { type Diagnosis, diagnoser } from "../../manager/causes/diagnosis.ts";
+import { hostProblemsOf } from "../../manager/causes/nodes/host-causes.ts";
 import type { Snapshot } from "../../manager/store/store.ts";
-import type { NodeState } from "../../shared/cluster/objects.ts";
+import type { Node, NodeState } from "../../shared/cluster/objects.ts";
 import { statusOfService } from "../api/services/service-view.ts";
 import { hostCertificateFamilies } from "./host-certificate-metrics.ts";
 import { scaleFamilies } from "./scale-metrics.ts";
@@ -84,6 +85,7 @@ function nodeFamilies(snapshot: Snapshot): readonly MetricFamily[] {
         value: nodes.filter(({ status }) => status.state === state).length,
       })),
     ),
+    metric("weft_node_disk_low", nodes.flatMap(diskSamples)),
     metric(
       "weft_node_ready",
       nodes.map(({ id, description, status }) => ({
@@ -92,4 +94,10 @@ function nodeFamilies(snapshot: Snapshot): readonly MetricFamily[] {
       })),
     ),
   ];
+}
+
+function diskSamples(node: Node): readonly MetricSample[] {
+  const labels = { node: node.description?.hostname ?? "", node_id: node.id };
+  const paths = hostProblemsOf(node).flatMap((found) => (found.kind === "disk" ? found.path : []));
+  return Array.from(new Set(paths), (path) => ({ labels: { ...labels, path }, value: 1 }));
 }

@@ -24,6 +24,8 @@ export type CauseKind =
   | "port-conflict"
   | "closed-port"
   | "proxy"
+  | "server-errors"
+  | "subnet"
   | "floating-address"
   | "label"
   | "certificate"
@@ -44,7 +46,7 @@ export type Severity = "failing" | "warning";
 
 /**
  * A service's state in one word: the severity of its worst cause, if it has one. A `complete` service is a finished
- * job, a `scheduled` one waits for its next run, and a `stopped` one has 0 replicas.
+ * job, a `scheduled` one waits for its next run, and a `stopped` one has 0 replicas, or is global and meant for no node.
  */
 export type Condition =
   | Severity
@@ -56,6 +58,9 @@ export type Condition =
   | "stopped"
   | "held";
 
+/** How far a service's last deploy is. `deployStateOf` has the rules. */
+export type DeployState = "pending" | "done" | "failed";
+
 /** The texts contain no times, so they stay the same while the cause does. */
 export interface Cause {
   readonly kind: CauseKind;
@@ -66,8 +71,11 @@ export interface Cause {
   readonly fix: string;
   /** Without a fix: what was checked. */
   readonly checked?: string;
-  /** The fact may be intended or may pass, so it does not count as a problem. */
-  readonly isRemark?: true;
+  /**
+   * Absent if the harm is seen or certain. `possible`: the fact may be intended, and can also make a program fail.
+   * `none`: it explains no failure. `judged` decides from this whether the cause is a problem.
+   */
+  readonly harm?: "possible" | "none";
   readonly taskIDs: readonly string[];
   readonly nodeIDs: readonly string[];
   /** The published ports concerned, as "tcp/8080". */

@@ -329,9 +329,13 @@ describe("a port without a listener", () => {
     });
   }
 
-  it("is a warning if the task answers on another published port", async () => {
-    const { condition } = await deaf({ served: [{ protocol: "tcp", first: 80, last: 80 }] });
-    assert.equal(condition, "warning");
+  it("is a remark with advice beside a served port, unless the program has it at localhost", async () => {
+    const served = [{ protocol: "tcp", first: 80, last: 80 }] as const;
+    const { condition, advice, errorOf } = await deaf({ served });
+    assert.deepEqual([condition, errorOf("t0")], ["healthy", undefined]);
+    assert.match(advice.get("nothing listens on 8080/tcp") ?? "", /stop publishing it/);
+    const instead = [{ protocol: "tcp", port: 8080, onlyAt: "127.0.0.1" }] as const;
+    assert.equal((await deaf({ served, instead })).condition, "warning");
   });
 });
 
@@ -538,4 +542,56 @@ it("a wait is a remark, and a problem if its step fails", async () => {
     [stuck.condition, stuck.errorOf("t0")],
     ["warning", "the task waits for its image: a ¦ b"],
   );
+});
+
+describe("a fact that may be intended", () => {
+  it("is no problem in any phase of a worker that exits with 0, and is one for a server", async () => {
+    const ended = { state: "complete", desiredState: "shutdown" } as const;
+    const phases: readonly (readonly TaskInit[])[] = [
+      [{ state: "complete" }],
+      [ended, successor(3, { state: "ready", desiredState: "ready" })],
+      [ended, successor(3, { state: "starting" })],
+      [ended, successor(3)],
+    ];
+    for (const tasks of phases) {
+      const { condition, remarks } = await examine(web(), tasks);
+      assert.equal(condition, "healthy");
+      assert.match(remarks.join(), /exits with status 0/);
+      assert.equal((await examine(web({ ports: [makePort()] }), tasks)).condition, "failing");
+    }
+  });
+
+  it("becomes a problem when its task fails a health check, or a host name gets only 5xx", async () => {
+    const labels = { "weft.http.host": "a.test", "weft.http.port": "80", "weft.http.tls": "off" };
+    const kindsOf = async (findings: TaskFindings, description = {}) => {
+      const task = {
+        status: { findings: { ...findings, throttled: true } },
+        specVersion: { index: 99 },
+      } as const;
+      const nodes = [makeNode({ id: "n1", description })];
+      const { causes } = await examine(web({ spec: { labels } }), [task], { nodes });
+      return causes.map(({ kind }) => kind);
+    };
+    assert.deepEqual(await kindsOf({}), []);
+    assert.deepEqual(await kindsOf({ failedCheck: { exitCode: -1, output: "" } }), [
+      "throttled",
+      "unhealthy",
+    ]);
+    const failingRoutes = [{ serviceID: "s1", kind: "erring" }];
+    assert.deepEqual(await kindsOf({}, { failingRoutes }), ["server-errors", "throttled"]);
+  });
+
+  it("is no problem of a global service whose nodes may still join", async () => {
+    const conditionOf = async (constraint: string) =>
+      (await examine(web({ global: true, task: { placement: { constraints: [constraint] } } }), []))
+        .condition;
+    assert.equal(await conditionOf("node.labels.gpu==yes"), "stopped");
+    assert.equal(await conditionOf("node.role==master"), "warning");
+  });
+});
+
+it("a failure after a long life is over in ten minutes", async () => {
+  const tasks = [exited(1), { orchestration: { failures: { inRow: 1, lastLifeMs: 86_400_000 } } }];
+  assert.equal((await examine(web(), tasks, { afterMs: 599_000 })).condition, "warning");
+  assert.equal((await examine(web(), tasks, { afterMs: 601_000 })).condition, "healthy");
 });

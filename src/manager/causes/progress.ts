@@ -1,15 +1,16 @@
 /** How far a service is, apart from what is wrong with it. */
 
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
-import { isJob, isUnderWay, type Task } from "../../shared/cluster/objects.ts";
+import { isJob, isTerminal, isUnderWay, type Task } from "../../shared/cluster/objects.ts";
 import { isBetweenRuns } from "../orchestrator/jobs/scheduled-runs.ts";
 import { hasFailed, isPeriodic } from "../orchestrator/slots/restart-counts.ts";
-import { isSettled } from "../orchestrator/slots/restart-policy.ts";
+import { isSettled, shouldRestart } from "../orchestrator/slots/restart-policy.ts";
 import { isCanary, type Slot } from "../orchestrator/slots/slots.ts";
 import type { Condition, Severity } from "./cause.ts";
 import { runsText } from "./services/schedule-causes.ts";
-import type { Subject } from "./subject.ts";
+import { isMeantForNoNode, type Subject } from "./subject.ts";
 import { copyProgress } from "./tasks/image-copies.ts";
+import { isEndedRun } from "./tasks/task-failure.ts";
 import { counted } from "./words.ts";
 
 /** Slots of a job's present iteration. Failed ones are not tried again. */
@@ -39,6 +40,9 @@ export function progressOf(subject: Subject): Progress {
   }
   if (spec.mode.replicated?.replicas === 0) {
     return { condition: "stopped", summary: "it is scaled to 0 replicas" };
+  }
+  if (spec.mode.global !== undefined && isMeantForNoNode(subject)) {
+    return { condition: "stopped", summary: "no node meets its constraints" };
   }
   return isJob(spec) ? withRuns(subject, jobProgress(subject)) : serviceProgress(subject);
 }
@@ -92,9 +96,14 @@ function isComplete({ tasks }: Slot): boolean {
   return last.status.state === "complete" && !hasFailed(last);
 }
 
-/** Whether the slot waits between two runs of a periodic program. */
-function isResting({ tasks }: Slot): boolean {
-  const { desiredState, orchestration: notes, spec } = tasks.at(-1) as Task;
+/** Whether the slot is between two runs of a periodic program, or of a worker that exits with status 0. */
+function isResting({ tasks, wanted }: Slot): boolean {
+  const last = tasks.at(-1) as Task;
+  if (wanted.length === 0 || wanted.some(({ status }) => status.state === "running")) return false;
+  const { desiredState, orchestration: notes, spec } = last;
   const isAfterSuccess = notes?.restartCount !== undefined && notes.failures === undefined;
-  return desiredState === "ready" && isAfterSuccess && isPeriodic(spec);
+  if (desiredState === "ready" && isAfterSuccess && isPeriodic(spec)) return true;
+  const recent = tasks.slice(notes?.origin === "restart" ? -2 : -1);
+  const ended = recent.findLast(({ status }) => isTerminal(status.state));
+  return ended !== undefined && isEndedRun(ended) && shouldRestart(ended);
 }

@@ -54,6 +54,14 @@ export function isGlobal({ spec: { mode } }: Service): boolean {
   return mode.global !== undefined || mode.globalJob !== undefined;
 }
 
+/** Whether the service has no task, and its constraints exclude all nodes. */
+export function isMeantForNoNode({ snapshot, service, slots }: Subject): boolean {
+  const { constraints } = service.spec.taskTemplate.placement ?? {};
+  return (
+    slots.length === 0 && !snapshot.list("node").some((node) => meetsExpressions(constraints, node))
+  );
+}
+
 /** A cause as one task has it. */
 export type TaskCause = Omit<Cause, "taskIDs" | "nodeIDs" | "ports">;
 

@@ -207,11 +207,19 @@ test("a job's run without its own volume is reported, and the next one returns",
   assert.deepEqual([places(cluster, "cron"), causes(cluster, "cron")], [["n1"], []]);
 });
 
-test("start-first with a volume is a cause until an update has printed it", async () => {
+test("start-first with a volume is a remark until an update has printed it", async () => {
   await using cluster = await database({ updateConfig: { parallelism: 1, order: "start-first" } });
-  assert.match(causes(cluster)[0]?.problem ?? "", /start-first/);
-  await update(cluster, "db");
+  const remarks = () => {
+    const snapshot = cluster.store.view();
+    return diagnoser(
+      snapshot,
+      cluster.clock.now(),
+    )(snapshot.get("service", "db") ?? assert.fail()).remarks.join();
+  };
+  assert.match(remarks(), /start-first/);
   assert.deepEqual(causes(cluster), []);
+  await update(cluster, "db");
+  assert.doesNotMatch(remarks(), /start-first/);
 });
 
 test("a task that stays names that label while its node is down", async () => {

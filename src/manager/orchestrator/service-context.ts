@@ -28,6 +28,9 @@ export interface ServiceContext {
   readonly mustWait: boolean;
 }
 
+/** The part of the context that readers outside a plan have too. */
+export type ServiceOnNodes = Pick<ServiceContext, "service" | "nodes">;
+
 /** The context of the decisions for single slots. */
 export interface SlotContext extends ServiceContext {
   /** The service's tasks before these decisions. */
@@ -102,7 +105,7 @@ export interface WantedSlots {
 }
 
 /** Whether the task's version differs from the service's latest one. */
-export function isDirty({ service, nodes }: ServiceContext, task: Task): boolean {
+export function isDirty({ service, nodes }: ServiceOnNodes, task: Task): boolean {
   return isTaskDirty(service, task, nodes.get(task.nodeID ?? ""));
 }
 

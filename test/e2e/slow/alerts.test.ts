@@ -94,6 +94,23 @@ const SITUATIONS: Readonly<Record<string, Situation>> = {
     },
     firing: ['WeftJobOverdue service="backup"'],
   },
+  "a host name that has answered only 5xx for five minutes": {
+    series: {
+      'weft_service_problems{service="web",kind="server-errors",severity="failing"}': "_x15 1x5",
+    },
+    firing: ['WeftServerErrors service="web"'],
+  },
+  "two disks of a node fill, and another node's disk is low for a moment": {
+    series: {
+      'weft_node_disk_low{node="n2",node_id="b",path="/var/lib/docker"}': 1,
+      'weft_node_disk_low{node="n2",node_id="b",path="/var/lib/containerd"}': 1,
+      'weft_node_disk_low{node="n3",node_id="c",path="/var/lib/docker"}': "_x19 1 1",
+    },
+    firing: [
+      'WeftDiskLow node="n2",path="/var/lib/docker"',
+      'WeftDiskLow node="n2",path="/var/lib/containerd"',
+    ],
+  },
   "a dead node": {
     series: { 'weft_node_ready{node="n2",node_id="b"}': "1x10 0x9", 'up{instance="n2"}': 0 },
     firing: ['WeftNodeDown node="n2",node_id="b"', 'WeftDaemonDown job="weft",instance="n2"'],

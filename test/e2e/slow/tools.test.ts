@@ -23,6 +23,10 @@ const [TOFU, SSHD, ANSIBLE, PROMETHEUS] = [
   "/usr/bin/ansible-playbook",
   "/usr/bin/prometheus",
 ];
+/** Copies the compiled command for the user ci, who may be unable to read the repository. */
+const INSTALL = `cd "$1"; mkdir /opt/weft-for-ci
+cp -r --parents bin dist/cli package.json node_modules/koffi node_modules/@koromix node_modules/node-linux-*/bin/node /opt/weft-for-ci
+chmod -R a+rX /opt/weft-for-ci`;
 const ENV = { DOCKER_HOST: `unix://${API_SOCKET}`, HOME: "/run", LC_ALL: "C.UTF-8" };
 
 const missing = [TRAEFIK, COMPOSE, TOFU, SSHD, ANSIBLE, PROMETHEUS].find(
@@ -249,7 +253,9 @@ async function startSSH(host: Host, client: Machine): Promise<void> {
     "-ec",
     "mkdir -p /run/sshd; ssh-keygen -q -t ed25519 -N '' -f /run/host; cat /run/host.pub",
   ]);
-  const sshd = await host.spawn([SSHD, "-D", "-e", "-h", "/run/host"]);
+  await host.execOk(["sh", "-ec", INSTALL, "sh", REPOSITORY]);
+  const path = "SetEnv PATH=/opt/weft-for-ci/bin:/usr/local/bin:/usr/bin:/bin";
+  const sshd = await host.spawn([SSHD, "-D", "-e", "-h", "/run/host", "-o", path]);
   writeFileSync(client.path("/run/known"), `${host.ip} ${key}`);
   const stdin = `Host ${host.name}\nHostName ${host.ip}\nUserKnownHostsFile /run/known\nBatchMode yes\nIdentitiesOnly yes\n`;
   await client.execOk(["tee", "/etc/ssh/ssh_config"], { stdin });

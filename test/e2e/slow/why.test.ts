@@ -5,8 +5,9 @@ import { after, before, describe, it } from "node:test";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
 import { Swarm, weft } from "../../support/swarm.ts";
-import { ask, PATIENTLY, recover, shell } from "../../support/why/advice.ts";
-import { CREATE, INNOCENT, MISTAKES, SHARED } from "../../support/why/mistakes.ts";
+import { ask, PATIENTLY, recover, shell, stateOf } from "../../support/why/advice.ts";
+import { CREATE, MISTAKES, SHARED, SLEEP } from "../../support/why/mistakes.ts";
+import { UNUSUAL, UNUSUAL_SETUP } from "../../support/why/unusual.ts";
 
 /** Further mistakes wait, so that the hosts stay responsive. */
 const SIDE_BY_SIDE = 12;
@@ -43,6 +44,17 @@ describe("weft why", { skip: (await labUnavailable()) ?? false }, () => {
     return text;
   }
 
+  /** Runs the command only once, as a pipeline does. */
+  async function ends(words: readonly string[], code: number, expected: RegExp): Promise<void> {
+    const text = await shell(
+      swarm,
+      `weft why ${words.join(" ")} 2>/run/why || echo status $?; cat /run/why`,
+    );
+    if (process.env["WHY_PRINT"] === "1") process.stdout.write(text);
+    assert.match(text, expected);
+    assert.equal(Number(/^status (\d+)$/m.exec(text)?.[1] ?? 0), code, text);
+  }
+
   /** Drops the packets to n2 that match the rule, and no others. */
   async function closed(rule: string): Promise<void> {
     const chain = "chain in { type filter hook input priority -10; };";
@@ -53,29 +65,75 @@ describe("weft why", { skip: (await labUnavailable()) ?? false }, () => {
   it("names each mistake, and its fix works", { concurrency: SIDE_BY_SIDE }, async (t) => {
     // Without a chosen policy, the services with volumes would get a remark.
     assert.equal((await weft(swarm.manager, "volume", "policy", "leave")).code, 0);
-    await shell(swarm, `${SHARED.join("; ")}; ${CREATE} --name innocent ${INNOCENT}`);
+    await shell(swarm, [...UNUSUAL_SETUP, ...SHARED].join("; "));
+    for (const [name, { options }] of Object.entries(UNUSUAL))
+      await shell(swarm, `${CREATE} --name ${name} ${options}`);
     await Promise.all(
       Object.entries(MISTAKES).map(([name, mistake]) =>
         t.test(name, () => recover(swarm, name, mistake)),
       ),
     );
+  });
+
+  it("raises no alarm for healthy but unusual services", async () => {
+    for (const [name, unusual] of Object.entries(UNUSUAL)) {
+      const { Causes } = await stateOf(swarm, name, ({ Condition, Summary, Remarks = [] }) =>
+        unusual.says.test([Condition, Summary, ...Remarks].join("; ")),
+      );
+      assert.deepEqual(Causes, [], name);
+    }
+    await ends(
+      ["--wait", "4m"],
+      0,
+      /^No problem in the nodes and \d+ services\.\nRemark: on n1: .*\n.* has remarks on: .*\nChecked: /,
+    );
+    await says(["limited-batch"], 0, /Remark: .* throttles .*\n {2}Advice: .* --limit-cpu 0/);
     await says(
       ["innocent"],
       0,
       /^innocent is healthy: .*\nChecked: .*\n\n  Remark:  nothing listens on 80\/udp.*\n$/,
     );
-    await says([], 0, /^No problem in the nodes and \d+ services\.\nChecked: .*\n$/);
     await says(["inocent"], 3, /service inocent not found\. Did you mean 'innocent'\?/);
+  });
+
+  it("names an overlay subnet that overlaps a host's route, as the doctor does", async () => {
+    const overlap = /office overlaps the host's route to 10\.77\.0\.0\/16/;
+    await says(["n1"], 0, overlap);
+    await says(["n2"], 0, /^node n2 is ready, and reports no problem\n$/);
+    assert.match((await weft(swarm.manager, "doctor")).stdout, overlap);
     await swarm.remove(...(await ask(swarm)).Services.map(({ Name }) => Name));
   });
 
-  it("names the reason of a rollback", async () => {
-    await swarm.create("moved", "--no-resolve-image", "-p", "8086:80", "nginx");
-    const elsewhere = ["--args", "httpd -f -p 81", "--image", "busybox", "--no-resolve-image"];
-    const guarded = ["--update-failure-action", "rollback", "--update-order", "start-first"];
-    await swarm.docker("service", "update", "-d", ...guarded, ...elsewhere, "moved");
-    await says(["moved"], 1, /was rolled back: nothing listens on 80\/tcp; the task listens on 81/);
-    await swarm.remove("moved");
+  it("waits for a stack's deploy, and names the reason of its rollback", async () => {
+    const deploy = (port: number) => {
+      const web = {
+        image: "busybox",
+        command: `httpd -f -p ${port}`,
+        stop_signal: "SIGKILL",
+        ports: ["8086:80"],
+        deploy: { update_config: { failure_action: "rollback", order: "start-first" } },
+      };
+      const spare = { image: "nginx", deploy: { replicas: 0 } };
+      const stdin = JSON.stringify({ version: "3.8", services: { web, spare } });
+      return swarm.manager.dockerOk(
+        ["stack", "deploy", "--resolve-image=never", "-c", "-", "shop"],
+        { stdin },
+      );
+    };
+    const wait = ["shop", "--wait", "4m"];
+    const settled = /^shop_spare is stopped.*\n\nshop_web is healthy: 1 of 1/;
+    const rolledBack = /was rolled back: nothing listens on 80\/tcp; the task listens on 81/;
+    await deploy(80);
+    await ends(wait, 0, settled);
+    await deploy(81);
+    await ends(wait, 1, rolledBack);
+    await ends(wait, 1, rolledBack);
+    await deploy(80);
+    await ends([...wait, "--format", "text"], 0, settled);
+    await shell(swarm, `${CREATE} --name endless --mode replicated-job ${SLEEP}`);
+    await ends(["endless", "--wait", "1s"], 4, /the time of --wait is over/);
+    await ends(["shop", "--wait", "5"], 2, /must be a duration/);
+    await swarm.remove("shop_web", "shop_spare", "endless");
   });
 
   it("names a port that a host's program has, a closed tunnel, and a lost node", async () => {

@@ -11,6 +11,8 @@ import { get } from "../get.ts";
 import type { Swarm } from "../swarm.ts";
 import { CREATE, type Mistake, PLACEHOLDERS, WORKS } from "./mistakes.ts";
 
+type Advice = Pick<WhyCause, "Problem" | "Fix">;
+
 export const PATIENTLY = { timeoutMs: 240_000, intervalMs: 2_000 };
 
 export function shell(swarm: Swarm, command: string, host = swarm.manager): Promise<string> {
@@ -39,7 +41,7 @@ export function stateOf(
 }
 
 /** Runs the commands of the fix as they are printed, on the node that it names. */
-export async function follow(swarm: Swarm, { Fix }: WhyCause): Promise<void> {
+export async function follow(swarm: Swarm, { Fix }: Advice): Promise<void> {
   const host = swarm.hosts.find(({ name }) => Fix.startsWith(`On ${name},`));
   const commands = Array.from(Fix.matchAll(/ '([^']+)'/g), ([, command = ""]) => command);
   assert.notDeepEqual(commands, [], Fix);
@@ -55,20 +57,22 @@ export async function recover(swarm: Swarm, name: string, mistake: Mistake): Pro
   const { before = ":", options, after, says, byHand, request, proof = request } = mistake;
   await shell(swarm, `${before}; ${CREATE} --name ${name} ${options}`);
   if (after !== undefined) await swarm.converged(name).then(() => shell(swarm, after));
-  const { Causes } = await stateOf(
-    swarm,
-    name,
-    ({ Causes: [first] }) => says.test(`${first?.Problem}\n${first?.Fix}`),
-    request,
-  );
+  const adviceIn = ({ Causes, Advice = {} }: WhyService): Advice | undefined => {
+    const remarks = Object.entries(Advice).map(([Problem, Fix]) => ({ Problem, Fix }));
+    const [first] = mistake.isRemark ? remarks : Causes;
+    return says.test(`${first?.Problem}\n${first?.Fix}`) ? first : undefined;
+  };
+  const advice = adviceIn(
+    await stateOf(swarm, name, (found) => !!adviceIn(found), request),
+  ) as Advice;
   if (process.env["WHY_PRINT"] === "1")
-    process.stdout.write(`${name}: ${JSON.stringify(Causes, ["Problem", "Fix"])}\n`);
-  if (byHand === undefined) await follow(swarm, Causes[0] as WhyCause);
+    process.stdout.write(`${name}: ${JSON.stringify(advice, ["Problem", "Fix"])}\n`);
+  if (byHand === undefined) await follow(swarm, advice);
   else await shell(swarm, `docker service update -d ${byHand} ${name}`);
   await stateOf(
     swarm,
     name,
-    ({ Condition }) => Condition === "healthy" || Condition === "complete",
+    (found) => ["healthy", "complete"].includes(found.Condition) && !adviceIn(found),
   );
   const test = options.includes(WORKS) ? `docker service logs ${name} 2>&1 | grep ${WORKS}` : proof;
   if (test !== undefined)

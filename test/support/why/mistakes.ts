@@ -10,6 +10,8 @@ export interface Mistake {
   readonly options: string;
   /** A part of the cause's problem and fix. */
   readonly says: RegExp;
+  /** The same may be intended, so it is a remark with advice. */
+  readonly isRemark?: true;
   /** The options of `docker service update` that follow an advice without a command. */
   readonly byHand?: string;
   /** A command that succeeds after the fix. A program with `WORKS` has to print that instead. */
@@ -21,7 +23,7 @@ export const WORKS = "it-works";
 /** For the placeholders in advised commands. */
 export const PLACEHOLDERS = { FILE: "/run/start.sh", VALUE: "1" };
 
-const SLEEP = "busybox sleep 100000";
+export const SLEEP = "busybox sleep 100000";
 /** Failed tasks do not return, to spare the machine. */
 const ONCE = "--restart-condition none";
 const DONE = `echo ${WORKS}; exec sleep 100000`;
@@ -41,9 +43,6 @@ export const SHARED = [
   `printf '#!/bin/sh\\n${DONE}\\n' >/run/start.sh`,
   "docker config create script /run/start.sh",
 ];
-
-/** It asks for a wrong name once, and then for a public name that does not exist and for one that works. */
-export const INNOCENT = `--network back --dns-search example.test -p 8091:80 -p 8091:80/udp busybox sh -c 'httpd; timeout 1 nslookup shop_ap; while sleep 3; do timeout 1 nslookup www.example.test; wget -qO- shop_api; done'`;
 
 export const MISTAKES: Readonly<Record<string, Mistake>> = {
   apart: {
@@ -66,6 +65,7 @@ export const MISTAKES: Readonly<Record<string, Mistake>> = {
   throttled: {
     options: `--limit-cpu 0.01 busybox sh -c 'while grep -qs "^1000\\b" /sys/fs/cgroup/cpu.max /sys/fs/cgroup/cpu/cpu.cfs_quota_us; do :; done; ${DONE}'`,
     says: /limit of 0.01 CPUs throttles/,
+    isRemark: true,
   },
   "read-only": {
     options: `--read-only ${retrying("touch /state")}`,
@@ -158,6 +158,7 @@ export const MISTAKES: Readonly<Record<string, Mistake>> = {
   ends: {
     options: "--restart-delay 15s busybox true",
     says: /exits with status 0[^]*foreground/,
+    isRemark: true,
     byHand: "--args 'sleep 100000'",
   },
   target: {
@@ -234,6 +235,14 @@ export const ROUTE_MISTAKES: Readonly<Record<string, Mistake>> = {
     options: `${routed("port")} -l weft.http.port=81 nginx`,
     request: requestFor("port"),
     says: /weft.http.port=80/,
+  },
+  errors: {
+    before:
+      "echo 'user root; events {} http { access_log off; server { return 500; } }' | docker config create errors -",
+    options: `${routed("errors")} -l weft.http.port=80 --config src=errors,target=/etc/nginx/nginx.conf nginx`,
+    request: requestFor("errors"),
+    says: /errors.test got only 5xx[^]*docker service logs errors/,
+    byHand: "--config-rm errors",
   },
   fallback: {
     options: "-l weft.http.default=80 nginx",

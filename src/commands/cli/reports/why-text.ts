@@ -4,6 +4,7 @@ import { shortList } from "../../../base/text/short-list.ts";
 import type {
   WhyAnswer,
   WhyCause,
+  WhyNode,
   WhyService,
 } from "../../../daemon/api/weft/reports/why-answer.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
@@ -12,46 +13,81 @@ import { riskText, STAY_ADVICE } from "../../../shared/cluster/volumes/local-vol
 export const EXIT = { well: 0, wrong: 1, unknown: 3, underWay: 4 } as const;
 
 export const CHECKED =
-  "Checked: tasks, health checks, ports, tunnels, and the nodes' reports on disks, firewalls, limits and recent failures to connect. Not checked: what the programs answer, what no client has tried, and the hosts' routes and encryption ('weft doctor').";
+  "Checked: tasks, health checks, ports, tunnels, the statuses of host names, and the nodes' reports on disks, firewalls, limits and recent failures to connect. Not checked: the content of answers, what no client has tried, and the hosts' routes and encryption ('weft doctor').";
 
 export function exitStatusOf({ Services, Nodes, Outdated }: WhyAnswer): number {
   if (Outdated) return EXIT.unknown;
-  if (Nodes.length > 0 || Services.some(({ Causes }) => Causes.length > 0)) return EXIT.wrong;
+  if ([...Nodes, ...Services].some(({ Causes }) => Causes.length > 0)) return EXIT.wrong;
   return Services.some(isUnderWay) ? EXIT.underWay : EXIT.well;
 }
 
-export function describeService(service: WhyService): readonly string[] {
+/** The answer for the name of a service, stack or node. */
+export function describeNamed({ Services, Nodes, Remarks = [] }: WhyAnswer): readonly string[] {
+  const isAlone = Services.length === 1;
+  return paragraphs([
+    ...Nodes.map(describeNode),
+    ...Services.map((service) => describeService(service, isAlone)),
+    ...Remarks.map((remark) => [remarkLine(remark)]),
+  ]);
+}
+
+function paragraphs(blocks: readonly (readonly string[])[]): readonly string[] {
+  return blocks.flatMap((block) => ["", ...block]).slice(1);
+}
+
+function remarkLine(remark: string): string {
+  return plainText(`Remark: ${remark}`);
+}
+
+function describeNode({ Hostname, Causes }: WhyNode): readonly string[] {
+  if (Causes.length === 0) return [`node ${Hostname} is ready, and reports no problem`];
+  return [`node ${Hostname}`, ...Causes.flatMap(describeCause)];
+}
+
+function describeRemark(remark: string, advice: string | undefined): readonly string[] {
+  return ["", `  Remark:  ${remark}`, ...(advice ? [`  Advice:  ${advice}`] : [])].map(plainText);
+}
+
+function describeService(service: WhyService, isAlone = false): readonly string[] {
   const { Name, Condition, Summary, Restarts, Causes, Remarks = [], Scaling = [] } = service;
   const state = Condition === "warning" ? "has a warning" : `is ${Condition}`;
   const restarts = Restarts === 0 ? "" : `, ${Restarts} restart${Restarts === 1 ? "" : "s"}`;
   return [
     `${Name} ${state}: ${Summary}${restarts}`,
     ...Scaling.map((line, index) => `  ${index === 0 ? "Scaling:" : "        "} ${line}`),
-    ...(Condition === "healthy" ? [CHECKED] : []),
+    ...(isAlone && Condition === "healthy" ? [CHECKED] : []),
     ...Causes.flatMap(describeCause),
-    ...Remarks.flatMap((remark) => ["", plainText(`  Remark:  ${remark}`)]),
+    ...Remarks.flatMap((remark) => describeRemark(remark, service.Advice?.[remark])),
   ];
 }
 
 /** Nodes come first, because their problems are often the cause of the services' ones. */
-export function describeCluster({ Services, Nodes }: WhyAnswer): readonly string[] {
+export function describeCluster({ Services, Nodes, Remarks = [] }: WhyAnswer): readonly string[] {
   const shown = Services.filter((service) => service.Causes.length > 0 || isUnderWay(service));
   const well = Services.length - shown.length;
-  const blocks = [
-    ...Nodes.map(({ Hostname, Causes }) => [`node ${Hostname}`, ...Causes.flatMap(describeCause)]),
-    ...shown.map(describeService),
-  ];
+  const blocks = [...Nodes.map(describeNode), ...shown.map((service) => describeService(service))];
   const services = `${well} ${shown.length === 0 ? "" : "other "}service${well === 1 ? "" : "s"}`;
-  const notes = [...describeHolds(Services), ...describeRisks(Services)];
+  const notes = [
+    ...describeHolds(Services),
+    ...describeRisks(Services),
+    ...Remarks.map(remarkLine),
+    ...describeAdvised(Services),
+  ];
   if (blocks.length === 0) return [`No problem in the nodes and ${services}.`, ...notes, CHECKED];
   const rest = well === 0 ? [] : [[`No problem in ${services}.`, ...notes]];
-  return [...blocks, ...rest].flatMap((block) => ["", ...block]).slice(1);
+  return paragraphs([...blocks, ...rest]);
 }
 
 /** A hold is no problem, but it is easily forgotten. */
 function describeHolds(services: readonly WhyService[]): readonly string[] {
   const names = services.filter(({ Condition }) => Condition === "held").map(({ Name }) => Name);
   return names.length === 0 ? [] : [`Held by the label ${LABELS.hold.name}: ${shortList(names)}`];
+}
+
+/** A remark with advice may be a mistake, so its service is named. */
+function describeAdvised(services: readonly WhyService[]): readonly string[] {
+  const names = services.filter(({ Advice }) => Advice).map(({ Name }) => Name);
+  return names.length === 0 ? [] : [`'weft why NAME' has remarks on: ${shortList(names)}`];
 }
 
 function describeRisks(services: readonly WhyService[]): readonly string[] {

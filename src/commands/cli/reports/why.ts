@@ -1,5 +1,9 @@
 /** `weft why` */
+
+import { setTimeout as sleep } from "node:timers/promises";
 import { messageOf } from "../../../base/errors.ts";
+import { parseDuration } from "../../../base/text/duration.ts";
+import { plainText } from "../../../base/text/plain-text.ts";
 import type { WhyAnswer } from "../../../daemon/api/weft/reports/why-answer.ts";
 import { askDaemon } from "../ask-daemon.ts";
 import type { Command } from "../command.ts";
@@ -11,53 +15,88 @@ import {
 } from "../options/common-options.ts";
 import { type OptionTable, readOptions, splitWords } from "../options/options.ts";
 import { UsageError } from "../usage-error.ts";
-import { describeCluster, describeService, EXIT, exitStatusOf } from "./why-text.ts";
+import { describeCluster, describeNamed, EXIT, exitStatusOf } from "./why-text.ts";
+import { awaitVerdict, type Result } from "./why-wait.ts";
 
 const OPTIONS = {
   host: DAEMON_HOST_OPTION,
   format: TABLE_FORMAT_OPTION,
+  wait: {
+    kind: "string",
+    value: "DURATION",
+    help: "wait at most this long for the last deploy to settle, as 5m",
+  },
 } as const satisfies OptionTable;
 
 export const whyCommand: Command = {
   summary: "Say why a service does not work, and what to do",
-  operands: "[SERVICE]",
+  operands: "[SERVICE|STACK|NODE]",
   description: [
-    "With a service's name or ID, says what is wrong with that service and what to do, or that all is well. Without one, shows every node and service that has a problem. Works on every manager.",
+    "With the name of a service, stack or node, says what is wrong with it and what to do, or that all is well. Without one, shows every node and service that has a problem. Works on every manager.",
+    "With --wait, it ends when all tasks run the deployed version without a problem, and all jobs are complete. It fails if the deploy was paused or rolled back, or if the time is over.",
   ],
   options: OPTIONS,
   exitStatuses: {
-    [EXIT.well]: "no problem. That includes finished jobs, held services and those with 0 replicas",
-    [EXIT.wrong]: "a problem or a warning",
+    [EXIT.well]:
+      "no problem. That includes remarks, finished jobs, held services and those with 0 replicas",
+    [EXIT.wrong]: "a problem or a warning, or a deploy that has failed",
     2: "the command line is wrong",
     [EXIT.unknown]:
-      "could not tell: there is no such service, no manager answers, or its state is outdated",
+      "could not tell: there is no such name, no manager answers, or its state is outdated",
     [EXIT.underWay]: "no problem so far, but tasks are starting or being updated",
   },
-  examples: ["weft why web", "weft why", "weft why --format json | jq '.Services[].Causes[]'"],
+  examples: [
+    "weft why web",
+    "weft why",
+    "weft why shop --wait 5m",
+    "weft why --format json | jq '.Services[].Causes[]'",
+  ],
   async run(words) {
     const { operands, flags } = splitWords(OPTIONS, words);
-    if (operands.length > 1) throw new UsageError("expected at most one service");
+    if (operands.length > 1) throw new UsageError("expected at most one service, stack or node");
     const options = readOptions(OPTIONS, { words: flags, env: process.env });
     const format = choiceOf("format", TABLE_FORMATS, options.format);
-    const [service] = operands;
-    const answer = await ask(options.host, service);
-    if (answer === undefined) return EXIT.unknown;
-    const lines =
-      service === undefined ? describeCluster(answer) : answer.Services.flatMap(describeService);
+    const [name] = operands;
+    const result = await examine(options.host, name, limitOf(options.wait));
+    if (result === undefined) return EXIT.unknown;
+    const { answer, status } = result;
+    const lines = name === undefined ? describeCluster(answer) : describeNamed(answer);
     const text = format === "json" ? JSON.stringify(answer, undefined, 2) : lines.join("\n");
     process.stdout.write(`${text}\n`);
-    return exitStatusOf(answer);
+    return status;
   },
 };
 
-/** Prints the error itself, because the usual exit status of an error would mean that the service is broken. */
-async function ask(host: string, service: string | undefined): Promise<WhyAnswer | undefined> {
-  const query = service === undefined ? "" : `?service=${encodeURIComponent(service)}`;
+function limitOf(wait: string | undefined): number | undefined {
+  if (wait === undefined) return undefined;
+  const limitMs = parseDuration(wait);
+  if (limitMs === undefined)
+    throw new UsageError(`--wait must be a duration such as 90s or 5m, not "${wait}"`);
+  return limitMs;
+}
+
+/** Prints an error itself, because the usual exit status of an error would mean that the service is broken. */
+async function examine(
+  host: string,
+  name: string | undefined,
+  limitMs: number | undefined,
+): Promise<Result | undefined> {
+  // A daemon of 0.4.0 ignores `name`, and would answer for the whole cluster.
+  const query =
+    name === undefined ? "" : `?${new URLSearchParams({ name, service: name }).toString()}`;
+  const ask = async () => (await askDaemon(host, `/weft/why${query}`)) as WhyAnswer;
+  const clock = { monotonic: () => performance.now(), sleep };
   try {
-    return (await askDaemon(host, `/weft/why${query}`)) as WhyAnswer;
+    if (limitMs !== undefined) return await awaitVerdict({ ask, limitMs, clock, report });
+    const answer = await ask();
+    return { answer, status: exitStatusOf(answer) };
   } catch (error) {
     if (error instanceof UsageError) throw error;
-    process.stderr.write(`weft why: ${messageOf(error)}\n`);
+    report(messageOf(error));
     return undefined;
   }
+}
+
+function report(line: string): void {
+  process.stderr.write(`weft why: ${plainText(line)}\n`);
 }

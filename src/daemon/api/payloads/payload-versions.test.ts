@@ -81,8 +81,8 @@ function contentOf(kind: PayloadKind, service: string): string {
 
 function problemsOf(service: string): readonly string[] {
   const view = api.backend.store.view();
-  const { causes } = diagnoser(view, 0)(findService(view, service));
-  return causes.map(({ problem }) => problem);
+  const { causes, remarks } = diagnoser(view, 0)(findService(view, service));
+  return [...causes.map(({ problem }) => problem), ...remarks];
 }
 
 for (const kind of ["secret", "config"] as const) {

@@ -13,21 +13,21 @@ import { isInMesh } from "../traffic/port-causes.ts";
 import { namesOf } from "../words.ts";
 
 /** The report of an absent node may be outdated. */
-function problemsOf({ status, description }: Node): readonly HostProblem[] {
+export function hostProblemsOf({ status, description }: Node): readonly HostProblem[] {
   const isConnected = status.state === "ready" || description?.runtimeProblem !== undefined;
   return (isConnected && description?.hostProblems) || [];
 }
 
 /** A closed port is a problem only of the services that need it. */
 export function causesOfHost(node: Node): readonly Cause[] {
-  return problemsOf(node).flatMap((found) =>
+  return hostProblemsOf(node).flatMap((found) =>
     found.kind === "firewall" ? [] : causeOf(found, [node]),
   );
 }
 
 /** One pass over the nodes serves all services. */
 const reportsOf = onceForEach((nodes: readonly Node[]) =>
-  nodes.flatMap((node) => problemsOf(node).map((found) => ({ node, found }))),
+  nodes.flatMap((node) => hostProblemsOf(node).map((found) => ({ node, found }))),
 );
 
 export function hostCauses(subject: Subject): readonly Cause[] {
@@ -45,7 +45,7 @@ export function hostCauses(subject: Subject): readonly Cause[] {
         severity: "warning",
         problem: `on ${namesOf(nodes)}: ${problem}`,
       };
-      return found.kind === "disk" && !found.isFull ? { ...ofService, isRemark: true } : ofService;
+      return found.kind === "disk" && !found.isFull ? { ...ofService, harm: "none" } : ofService;
     },
   );
 }

@@ -50,7 +50,10 @@ export function fileReason(evidence: Evidence): Reason | undefined {
   const { containerSpec } = evidence.task.spec;
   const line = evidence.lines.findLast((one) => ACCESS_ERROR.test(one));
   const closed = payloadFiles(containerSpec).find((file) => isClosedTo(containerSpec, file));
-  if (closed !== undefined) return unreadable(evidence, closed);
+  if (closed !== undefined) {
+    const reason = unreadable(evidence, closed);
+    return line === undefined ? { ...reason, harm: "possible" } : reason;
+  }
   return line === undefined ? missingSecret(evidence) : accessReason(evidence, line);
 }
 

@@ -44,6 +44,7 @@ export function localhostReason(evidence: Evidence, attempt: Attempt): Reason | 
     return {
       problem,
       fix: "Use the other service's name in place of localhost, in a network that both have.",
+      ...(isUsual ? {} : { harm: "possible" }),
     };
   }
   const right = { host: peer.service.spec.name, port: targetOf(peer.service, port) ?? port };

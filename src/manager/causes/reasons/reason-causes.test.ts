@@ -136,6 +136,11 @@ it("a working service has no cause", async () => {
     { env: ["URL=postgres://cache:1234@db:5432/cache", "KIND=cache", "BASIC_AUTH=cache:1234"] },
     { env: ["PUBLIC_URL=http://localhost:3000", "SMTP_HOST=mail", "A=https://cache.example.test"] },
     { env: ["CACHE_HOST=cache"], hosts: ["192.0.2.1 cache"] },
+    { env: ["REDIS_HOST=cache"] },
+    {
+      env: ["AGENT=localhost:8126"],
+      findings: { unreached: [{ address: "127.0.0.1", port: 8126 }] },
+    },
     // The refusal dates from before the start of db.
     { findings: { unreached: [{ address: "10.0.1.2", port: 5432 }] } },
     { findings: { unresolved: ["wpad", "tasks.web", "db", "db.front", "db.io", "db.internal"] } },
@@ -151,12 +156,12 @@ it("a working service has no cause", async () => {
   for (const one of cases) assert.equal(await causesOf(one), "");
 });
 
-it("settings are a cause before the program uses them, and no password is quoted", async () => {
+it("settings alone are a cause only of a task that fails, and no password is quoted", async () => {
   assert.match(
-    await causesOf({ env: ["REDIS_HOST=cache"] }),
+    await causesOf({ env: ["REDIS_HOST=cache"], log: "fatal" }),
     /share no network.* If the program does not use/,
   );
-  const text = await causesOf({ env: ["URL=postgres://app:hunter2@db:15432/shop"] });
+  const text = await causesOf({ env: ["URL=postgres://app:hunter2@db:15432/shop"], log: "fatal" });
   assert.match(text, /Use db:5432 in place of db:15432 in the program's/);
   assert.doesNotMatch(text, /hunter2/);
 });

@@ -4,8 +4,9 @@ import { defined } from "../../../base/data/defined.ts";
 import { isTerminal, type Task } from "../../../shared/cluster/objects.ts";
 import { type Cause, type CauseKind, cause } from "../cause.ts";
 import { hasUpdate } from "../commands.ts";
+import { isHarmful } from "../judgement.ts";
 import { concerning, nodeOf, type Subject } from "../subject.ts";
-import { logOf } from "../tasks/task-failure.ts";
+import { isEndedRun, logOf } from "../tasks/task-failure.ts";
 import { nodeName } from "../words.ts";
 import { fileReason } from "./file-reasons.ts";
 import { refusedCheckReason } from "./localhost-reason.ts";
@@ -42,10 +43,11 @@ export function withReasons(subject: Subject, failures: readonly Cause[]): reado
     ({ status: { state } }) => state === "starting" || state === "running",
   );
   const found = [...ended, ...live].flatMap((task) => reasonsOf(subject, task));
-  const problems = found.filter(({ reason }) => !reason.isRemark);
+  const problems = found.filter(({ reason }) => reason.harm !== "none");
   const texts = [...new Set(problems.map(({ reason }) => reason.problem))];
   const remarks = found.filter(
-    ({ reason }) => reason.isRemark && !texts.some((text) => text.startsWith(reason.problem)),
+    ({ reason }) =>
+      reason.harm === "none" && !texts.some((text) => text.startsWith(reason.problem)),
   );
   const groups = Map.groupBy(
     [...problems, ...remarks],
@@ -56,14 +58,18 @@ export function withReasons(subject: Subject, failures: readonly Cause[]): reado
     const tasks = [...new Set(group.map((one) => one.task))];
     const isConfirmed = group.some((one) => !one.reason.isFromSettings);
     const isFailing = tasks.some(({ id }) => failureOf.get(id)?.severity === "failing");
+    const isSeen = group.some(
+      (one) => !one.reason.isFromSettings && isHarmful(one.reason) && !isEndedRun(one.task),
+    );
+    const harm = isSeen ? undefined : (reason.harm ?? "possible");
     const output = kind === "file-access" && !hasEnded(task) ? logOf(task) : undefined;
     return cause({
       kind,
       severity: isFailing ? "failing" : "warning",
       problem: reason.problem,
-      fix: isConfirmed ? reason.fix : `${reason.fix} ${IF_UNUSED}`,
+      fix: isConfirmed || reason.fix === "" ? reason.fix : `${reason.fix} ${IF_UNUSED}`,
       ...concerning(tasks),
-      ...defined({ output, isRemark: reason.isRemark }),
+      ...defined({ output, harm }),
     });
   });
   const confirmed = problems.filter(({ reason }) => !reason.isFromSettings);
@@ -79,12 +85,13 @@ export function withReasons(subject: Subject, failures: readonly Cause[]): reado
 }
 
 /** Whether the reason is a certain one, and concerns the same tasks as the crash. */
-function isBehind(
-  { kind, isRemark, taskIDs }: Cause,
-  failure: Cause,
-  ended: readonly Task[],
-): boolean {
-  if (failure.kind !== "crash" || isRemark || (kind !== "program" && kind !== "file-access"))
+function isBehind({ kind, harm, taskIDs }: Cause, failure: Cause, ended: readonly Task[]): boolean {
+  if (
+    failure.kind !== "crash" ||
+    harm === "none" ||
+    !isHarmful(failure) ||
+    (kind !== "program" && kind !== "file-access")
+  )
     return false;
   const [own, failed] = [new Set(taskIDs), new Set(failure.taskIDs)];
   return own.isSubsetOf(failed) && ended.every(({ id }) => own.has(id) === failed.has(id));

@@ -3,7 +3,7 @@ import type { Task } from "../../../shared/cluster/objects.ts";
 import type { Cause } from "../cause.ts";
 import type { Subject } from "../subject.ts";
 
-export interface Reason extends Pick<Cause, "problem" | "fix" | "isRemark"> {
+export interface Reason extends Pick<Cause, "problem" | "fix" | "harm"> {
   /** No failed attempt confirms it. */
   readonly isFromSettings?: boolean;
 }
@@ -18,7 +18,7 @@ export interface Evidence extends Pick<Subject, "snapshot" | "service"> {
 }
 
 export function remark(problem: string): Reason {
-  return { problem, fix: "", isRemark: true };
+  return { problem, fix: "", harm: "none" };
 }
 
 /** The first group of the pattern in the last line that matches. */

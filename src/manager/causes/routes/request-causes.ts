@@ -1,4 +1,5 @@
 /** Routes whose requests fail between the proxy and running tasks. */
+
 import { onceForEach } from "../../../base/data/memo.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import type { FailingRoute } from "../../../shared/cluster/objects/proxy-problem.ts";
@@ -11,7 +12,8 @@ import {
   routeNames,
 } from "../../../shared/cluster/routes/http-labels.ts";
 import { type Cause, cause } from "../cause.ts";
-import { update } from "../commands.ts";
+import { command, update } from "../commands.ts";
+import { isHarmful } from "../judgement.ts";
 import type { Subject } from "../subject.ts";
 import { namesOf, someOf } from "../words.ts";
 
@@ -37,14 +39,10 @@ export function requestCauses(
       Map.groupBy(own, ({ kind }) => kind),
       ([kind, group]) => {
         const nodes = group.map(({ node }) => node);
-        const result =
-          kind === "rejected"
-            ? `400 from the tasks' port ${route.port}`
-            : `502 or 503, because the tasks' port ${route.port} sent no valid response`;
         return cause({
-          kind: "proxy",
+          kind: kind === "erring" ? "server-errors" : "proxy",
           severity: kind === "rejected" ? "warning" : "failing",
-          problem: `on ${namesOf(nodes)}: the last requests for ${names} got ${result}`,
+          problem: `on ${namesOf(nodes)}: the last requests for ${names} got ${resultText(route, kind)}`,
           ...adviceOf(service, route, kind),
           nodeIDs: nodes.map(({ id }) => id),
         });
@@ -53,8 +51,14 @@ export function requestCauses(
   });
 }
 
-function losesRequests({ kind, isRemark }: Cause): boolean {
-  return !isRemark && ["no-listener", "closed-tunnel", "node-kernel"].includes(kind);
+function resultText({ port }: HttpRoute, kind: FailingRoute["kind"]): string {
+  if (kind === "rejected") return `400 from the tasks' port ${port}`;
+  if (kind === "erring") return `only 5xx from the tasks' port ${port}`;
+  return `502 or 503, because the tasks' port ${port} sent no valid response`;
+}
+
+function losesRequests(found: Cause): boolean {
+  return isHarmful(found) && ["no-listener", "closed-tunnel", "node-kernel"].includes(found.kind);
 }
 
 function adviceOf(
@@ -62,6 +66,10 @@ function adviceOf(
   route: HttpRoute,
   kind: FailingRoute["kind"],
 ): Pick<Cause, "fix" | "checked"> {
+  if (kind === "erring") {
+    const logs = command("docker", "service", "logs", spec.name);
+    return { fix: `The program sends these errors itself. Look for their reason with ${logs}.` };
+  }
   if (kind === "lapsed") return { fix: "", checked: "the same tasks have answered before" };
   if (route.isDefault) {
     return {

@@ -1,6 +1,5 @@
 /** Host names of a service that some or all nodes do not serve. */
 
-import { present } from "../../../base/data/defined.ts";
 import { onceForEach } from "../../../base/data/memo.ts";
 import { wildcardOver } from "../../../shared/certificates/server-certificate.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
@@ -31,7 +30,7 @@ export function routeCauses(subject: Subject): readonly Cause[] {
     ...unreachableTasks(subject),
     ...reportedProblems(subject, routes),
     ...emptyHeaderWarnings(subject.service.spec.labels, routes).map((problem) =>
-      cause({ kind: "label", severity: "warning", problem, fix: "", isRemark: true }),
+      cause({ kind: "label", severity: "warning", problem, fix: "", harm: "none" }),
     ),
   ];
 }
@@ -69,7 +68,7 @@ function takenPorts(
       ?.map(({ name }) => name);
     if (names === undefined) return [];
     // A default service gets the same clients through its own ports, until it hands them over.
-    const isRemark =
+    const isHandover =
       routes.every(({ isDefault }) => isDefault) && names.includes(service.spec.name);
     return cause({
       kind: "port-conflict",
@@ -77,7 +76,7 @@ function takenPorts(
       problem: `port ${port}/tcp of the proxy is published by service ${someOf(names)}`,
       fix: `Stop publishing that port, and give that service a label ${LABELS.httpHost.name} if it needs one. The proxy then takes the port.`,
       ports: [`tcp/${port}`],
-      ...present({ isRemark }),
+      ...(isHandover ? { harm: "none" } : {}),
     });
   });
 }

@@ -10,6 +10,7 @@ export function payloadCauses({ snapshot, service }: Subject): readonly Cause[] 
       cause({
         kind: "old-version",
         severity: "warning",
+        harm: "none",
         problem: `the service uses an old version of the ${kind} ${name}`,
         fix: `Deploy its stack again, or run 'weft ${kind} set ${name} FILE' with the content that all services should have.`,
       }),

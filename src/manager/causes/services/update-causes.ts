@@ -1,7 +1,7 @@
 /** Updates that did not reach their end. */
 
 import { defined } from "../../../base/data/defined.ts";
-import type { Task } from "../../../shared/cluster/objects.ts";
+import type { Service, Task } from "../../../shared/cluster/objects.ts";
 import { canaryWaitOf } from "../../../shared/cluster/services/canary.ts";
 import { isRefused } from "../../orchestrator/placement/drain-handover.ts";
 import { hasFailed } from "../../orchestrator/slots/restart-counts.ts";
@@ -12,7 +12,7 @@ import { failureOf } from "../tasks/task-failure.ts";
 import { listenerProblem } from "../traffic/listener-causes.ts";
 
 export function updateCauses(subject: Subject): readonly Cause[] {
-  const { updateStatus, previousSpec, spec } = subject.service;
+  const { updateStatus, spec } = subject.service;
   if (updateStatus === undefined) return [];
   const { state, message: problem } = updateStatus;
   if (state === "paused" || state === "rollback_paused") {
@@ -22,8 +22,16 @@ export function updateCauses(subject: Subject): readonly Cause[] {
     return [cause({ kind: "update-paused", severity: "warning", problem, fix })];
   }
   if (canaryWaitOf(subject.service) !== undefined) return withoutRoom(subject);
-  // A rollback by the user keeps the replaced spec.
-  return state.startsWith("rollback_") && previousSpec === undefined ? [rolledBack(subject)] : [];
+  return rollbackOf(subject.service) === "automatic" ? [rolledBack(subject)] : [];
+}
+
+/** Undefined unless the service's last change is a rollback. A user's rollback keeps the replaced spec. */
+export function rollbackOf({
+  updateStatus,
+  previousSpec,
+}: Service): "automatic" | "manual" | undefined {
+  if (!updateStatus?.state.startsWith("rollback_")) return undefined;
+  return previousSpec === undefined ? "automatic" : "manual";
 }
 
 /** The scheduler's cause names the limit. A canary that runs and waits is no fault. */

@@ -15,11 +15,11 @@ export function volumeSettingCauses(subject: Subject): readonly Cause[] {
   ];
 }
 
-/** `docker stack deploy` prints a service's warnings only when it updates it. Until then this one is a cause. */
+/** `docker stack deploy` prints a service's warnings only when it updates it. Until then this one is a remark. */
 function twoWriterCauses({ spec, previousSpec }: Service): readonly Cause[] {
   if (previousSpec !== undefined) return [];
   return twoWriterWarnings(spec).map(({ problem, fix }) =>
-    cause({ kind: "volume", severity: "warning", problem, fix }),
+    cause({ kind: "volume", severity: "warning", harm: "none", problem, fix }),
   );
 }
 
@@ -44,5 +44,5 @@ function otherOptionCauses({ snapshot, slots }: Subject): readonly Cause[] {
 function riskRemarks({ snapshot, service }: Subject): readonly Cause[] {
   if (!isAtRisk(snapshot, service)) return [];
   const problem = `${riskText([service.spec.name])}: ${STAY_ADVICE}`;
-  return [cause({ kind: "volume", severity: "warning", problem, fix: "", isRemark: true })];
+  return [cause({ kind: "volume", severity: "warning", problem, fix: "", harm: "none" })];
 }

@@ -5,13 +5,16 @@ import { millisecondsOf } from "../../../base/text/duration.ts";
 import { isJob, isTerminal, type Task } from "../../../shared/cluster/objects.ts";
 import { canaryWaitOf } from "../../../shared/cluster/services/canary.ts";
 import { isOneShot } from "../../../shared/cluster/services/one-shot.ts";
-import { dueMsOf, hasFailed } from "../../orchestrator/slots/restart-counts.ts";
+import { isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
+import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { dueMsOf, failuresBefore, hasFailed } from "../../orchestrator/slots/restart-counts.ts";
 import { isSettled } from "../../orchestrator/slots/restart-policy.ts";
 import { isCanary, type Slot } from "../../orchestrator/slots/slots.ts";
 import { type Cause, cause } from "../cause.ts";
 import { hasUpdate } from "../commands.ts";
-import { concerning, merged, type Subject } from "../subject.ts";
-import { type Failure, failedCheck, failureOf, outOfMemory } from "./task-failure.ts";
+import { isHarmful } from "../judgement.ts";
+import { concerning, merged, nodeOf, type Subject } from "../subject.ts";
+import { type Failure, failedCheck, failureOf, isEndedRun, outOfMemory } from "./task-failure.ts";
 
 /** A series of failures is over when a task has lived this long, and twice as long as the last one that failed. */
 const RECOVERY_MS_MIN = 30_000;
@@ -42,10 +45,17 @@ export function failureCauses(subject: Subject): readonly Cause[] {
   return Array.from(groups.values(), (group) => causeOf(subject, group));
 }
 
-function failingSlot({ service, nowMs }: Subject, slot: Slot): FailingSlot | undefined {
-  // A canary is newer than the task beside which it ran. After its rollback, that task speaks for the slot.
+/** The task that speaks for its slot. After a rollback, the newest task may be a rejected one beside the task that serves. */
+function lastTaskOf({ snapshot, service }: Subject, { tasks, wanted }: Slot): Task | undefined {
   const isWaiting = canaryWaitOf(service) !== undefined;
-  const last = slot.tasks.findLast((task) => isWaiting || !isCanary(task));
+  const isRejected = (task: Task) =>
+    wanted.length > 0 && !isWanted(task) && isTaskDirty(service, task, nodeOf(snapshot, task));
+  return tasks.findLast((task) => (isWaiting || !isCanary(task)) && !isRejected(task));
+}
+
+function failingSlot(subject: Subject, slot: Slot): FailingSlot | undefined {
+  const { service, nowMs } = subject;
+  const last = lastTaskOf(subject, slot);
   if (last === undefined) return undefined;
   const { inRow = 0, lastLifeMs = 0 } = last.orchestration?.failures ?? {};
   const isGivenUp = isSettled(slot, service);
@@ -60,7 +70,8 @@ function failingSlot({ service, nowMs }: Subject, slot: Slot): FailingSlot | und
   if (isGivenUp) return { failure: STOPPED, inRow: 1, isGivenUp, tasks: [last] };
   const hasRecovered =
     last.status.state === "running" &&
-    nowMs - dueMsOf(last) > Math.max(RECOVERY_MS_MIN, 2 * lastLifeMs);
+    (failuresBefore(last, nowMs) === 0 ||
+      nowMs - dueMsOf(last) > Math.max(RECOVERY_MS_MIN, 2 * lastLifeMs));
   if (inRow === 0 || hasRecovered || isTerminal(last.status.state)) return undefined;
   const failed = slot.tasks.findLast(hasFailed);
   return failed === undefined
@@ -94,10 +105,12 @@ function causeOf(subject: Subject, group: readonly FailingSlot[]): Cause {
   const { spec } = subject.service;
   const again = `Once the cause is gone, ${isJob(spec) ? "run the job" : "start it"} again with 'docker service update --force ${spec.name}'.`;
   const hasStarted = failure.kind !== "cannot-start";
+  const isRoutine = !isGivenUp && isEndedRun(worst.tasks[0]);
   const isPassing = hasStarted && inRow === 1 && !isGivenUp && subject.running.length > 0;
   return cause({
     ...failure,
-    severity: isPassing ? "warning" : "failing",
+    severity: isPassing || isRoutine ? "warning" : "failing",
+    ...(isRoutine ? { harm: "none" } : {}),
     problem: [
       failure.problem,
       ...(hasStarted && inRow > 1 ? [`${inRow} times in a row`] : []),
@@ -124,7 +137,7 @@ export function ailingCauses(
   { wanted, nowMs }: Subject,
   known: readonly Cause[],
 ): readonly Cause[] {
-  const named = new Set(known.flatMap(({ taskIDs }) => taskIDs));
+  const named = new Set(known.filter(isHarmful).flatMap(({ taskIDs }) => taskIDs));
   const live = wanted.filter(({ id, status }) => !isTerminal(status.state) && !named.has(id));
   return merged(live, (task) => {
     if (task.status.findings?.outOfMemory === true) {

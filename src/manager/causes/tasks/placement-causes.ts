@@ -23,7 +23,7 @@ import type { Snapshot } from "../../store/store.ts";
 import { type Cause, cause } from "../cause.ts";
 import { command, update } from "../commands.ts";
 import { returnFix } from "../nodes/node-causes.ts";
-import { isGlobal, nodeOf, type Subject } from "../subject.ts";
+import { isGlobal, isMeantForNoNode, nodeOf, type Subject } from "../subject.ts";
 import { namesOf, nodeName } from "../words.ts";
 import { missingFix } from "./volume-causes.ts";
 
@@ -96,9 +96,13 @@ function withoutAnyNode(subject: Subject): readonly Cause[] {
     if (obstacle === undefined) return [];
     refusals.push({ node, obstacle });
   }
-  return [
-    cause({ ...explained(subject, "no node can take a task", refusals), severity: "warning" }),
-  ];
+  const found = cause({
+    ...explained(subject, "no node can take a task", refusals),
+    severity: "warning",
+  });
+  // The service may be meant for nodes that join later.
+  const mayBeMet = refusals.every(({ node }) => constraints.every((one) => canBeMet(one, node)));
+  return [isMeantForNoNode(subject) && mayBeMet ? { ...found, harm: "none" } : found];
 }
 
 /** Undefined unless a `start-first` update waits for what the task's own predecessor has. */
@@ -280,9 +284,24 @@ function meantRole(word: string): string | undefined {
   return role === word.toLowerCase() ? undefined : role;
 }
 
-function constraintFix({ service: { spec } }: Subject, expression: string, node: Node): string {
+function sidesOf(expression: string): readonly [key: string, value: string] {
   const [key = "", value = ""] = expression.split(/[=!]=/).map((part) => part.trim());
-  if (key.toLowerCase() !== "node.ip" && attributeOf(key, node) === undefined) {
+  return [key, value];
+}
+
+function isKnownKey(key: string, node: Node): boolean {
+  return key.toLowerCase() === "node.ip" || attributeOf(key, node) !== undefined;
+}
+
+/** False for an unknown key or a mistyped role. */
+function canBeMet(expression: string, node: Node): boolean {
+  const [key, value] = sidesOf(expression);
+  return key.toLowerCase() === "node.role" ? meantRole(value) === undefined : isKnownKey(key, node);
+}
+
+function constraintFix({ service: { spec } }: Subject, expression: string, node: Node): string {
+  const [key, value] = sidesOf(expression);
+  if (!isKnownKey(key, node)) {
     return `Correct the unknown key ${key}. Keys are node.labels.NAME, engine.labels.NAME, node.hostname, node.role, node.id, node.ip, node.platform.os and node.platform.arch.`;
   }
   const isEquality = expression.includes("==");

@@ -1,9 +1,11 @@
 /** The waits of a task between its assignment and its start. The allocator and the scheduler name earlier waits. */
+
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import { SILENT_WAIT_MS, type StartStep, type Task } from "../../../shared/cluster/objects.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { dueMsOf } from "../../orchestrator/slots/restart-counts.ts";
 import type { Cause } from "../cause.ts";
+import { isHarmful } from "../judgement.ts";
 import { merged, type Subject, type TaskCause } from "../subject.ts";
 import { logServerFix } from "./start-fixes.ts";
 
@@ -53,7 +55,7 @@ function awaitedBy(task: Task, nowMs: number): string | undefined {
 
 /** Leaves out tasks that another cause names. An ordinary wait is a remark. */
 export function waitCauses({ wanted, nowMs }: Subject, known: readonly Cause[]): readonly Cause[] {
-  const named = new Set(known.flatMap(({ taskIDs, isRemark }) => (isRemark ? [] : taskIDs)));
+  const named = new Set(known.filter(isHarmful).flatMap(({ taskIDs }) => taskIDs));
   return merged(wanted, (task) => (named.has(task.id) ? undefined : waitCause(task, nowMs)));
 }
 
@@ -82,5 +84,5 @@ function waitCause(task: Task, nowMs: number): TaskCause | undefined {
   }
   return step !== undefined && step !== "image" && ms > STUCK_MS
     ? found
-    : { ...found, isRemark: true };
+    : { ...found, harm: "none" };
 }

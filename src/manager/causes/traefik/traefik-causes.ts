@@ -1,7 +1,6 @@
 /** Routes that open or reroute a site of the Traefik behind `weft.http.default`. Updates print these causes too. Pure. */
 
 import { isIPv4 } from "node:net";
-import { present } from "../../../base/data/defined.ts";
 import { onceForEach } from "../../../base/data/memo.ts";
 import { isOfIPv6, isWithin } from "../../../base/net/ip-address.ts";
 import { plainLine } from "../../../base/text/plain-text.ts";
@@ -28,7 +27,7 @@ const TEXT_LENGTH_MAX = 600;
 const IF_INTENDED = "If the difference is intended, remove the router's labels.";
 
 /** Its problem follows the names of the requests. */
-type Difference = Pick<Cause, "problem" | "fix" | "isRemark">;
+type Difference = Pick<Cause, "problem" | "fix" | "harm">;
 
 export function traefikCauses(snapshot: Snapshot, service: Service): readonly Cause[] {
   const found = differencesAmong(snapshot.list("service")).filter(({ overlap }) =>
@@ -135,7 +134,7 @@ function droppedMiddlewares({ service, route, router }: Overlap): readonly Diffe
       return {
         problem: problem("not defined in labels"),
         fix,
-        ...present({ isRemark: restrictsClients(route) }),
+        ...(restrictsClients(route) ? ({ harm: "none" } as const) : {}),
       };
     }
     const gaps = gapsOf(settings, route, httpRoutesOf(service.spec));

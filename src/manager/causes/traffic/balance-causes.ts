@@ -108,5 +108,5 @@ function preferenceCauses(
 }
 
 function warning(problem: string, fix: string): Cause {
-  return cause({ kind: "label", severity: "warning", problem, fix });
+  return cause({ kind: "label", severity: "warning", harm: "none", problem, fix });
 }

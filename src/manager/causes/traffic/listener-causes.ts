@@ -17,7 +17,7 @@ import { portKey } from "./port-causes.ts";
 
 const LOOPBACK = /^(?:127\.|::1$)/;
 
-/** Needs only the tasks, so a node can ask without a manager. A task that answers on another port only gets a warning. */
+/** Needs only the tasks, so a node can ask without a manager. */
 export function listenerCauses(all: readonly Task[]): readonly Cause[] {
   return Array.from(Map.groupBy(all, (task) => listenerProblem(task))).flatMap(
     ([problem, tasks]) => {
@@ -30,6 +30,7 @@ export function listenerCauses(all: readonly Task[]): readonly Cause[] {
       return cause({
         kind: "no-listener",
         severity: listening.served.length === 0 ? "failing" : "warning",
+        ...(tasks.every(hasOnlySparePorts) ? { harm: "none" } : {}),
         problem,
         fix: routeFixOf(listening, task) ?? fixOf(listening, ports, task.serviceAnnotations.name),
         ports: ports.filter(({ publishedPort }) => publishedPort !== undefined).map(portKey),
@@ -39,6 +40,19 @@ export function listenerCauses(all: readonly Task[]): readonly Cause[] {
   );
 }
 
+/**
+ * Whether the idle ports may be intended, as FTP's passive ports or an unused 443. That needs a served port beside them.
+ * A port is no spare one if a route or an update needs it, or if the program has it at another address.
+ */
+function hasOnlySparePorts(task: Task): boolean {
+  const listening = listeningOf(task);
+  if (listening === undefined || listening.served.length === 0) return false;
+  const isRouted = targetsIn(task.endpoint).some(({ port }) =>
+    listening.unserved.some((range) => includes(range, "tcp", port)),
+  );
+  return task.status.state === "running" && !isRouted && hiddenListeners(listening).length === 0;
+}
+
 /** Some tools publish each port for both TCP and UDP. */
 export function unusedProtocols(tasks: readonly Task[]): readonly Cause[] {
   return merged(tasks, ({ status }) => {
@@ -46,7 +60,7 @@ export function unusedProtocols(tasks: readonly Task[]): readonly Cause[] {
     const unused = listening?.unserved.filter((range) => isUnusedProtocol(range, listening)) ?? [];
     if (unused.length === 0) return undefined;
     const problem = `nothing listens on ${someOf(unused.map(rangeText))}; the task uses the port's other protocol`;
-    return { kind: "no-listener", severity: "warning", problem, fix: "", isRemark: true };
+    return { kind: "no-listener", severity: "warning", problem, fix: "", harm: "none" };
   });
 }
 

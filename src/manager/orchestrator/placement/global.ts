@@ -3,7 +3,12 @@
 import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
 import type { Node, Task } from "../../../shared/cluster/objects.ts";
 import { hasLeft, isUsable, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import type { PlacementRules, ServiceContext, WantedSlots } from "../service-context.ts";
+import type {
+  PlacementRules,
+  ServiceContext,
+  ServiceOnNodes,
+  WantedSlots,
+} from "../service-context.ts";
 import { isSettled } from "../slots/restart-policy.ts";
 import { slotsOf } from "../slots/slots.ts";
 import { isLastToServe } from "./drain-handover.ts";
@@ -36,16 +41,16 @@ export function slotsOnNodes(context: ServiceContext, tasks: readonly Task[]): W
 }
 
 /** Whether an update may replace the node's task. */
-export function isOpen(context: ServiceContext, node: Node | undefined): boolean {
+export function isOpen(context: ServiceOnNodes, node: Node | undefined): boolean {
   return isEligible(context, node) && node?.spec.availability !== "pause";
 }
 
-function isEligible(context: ServiceContext, node: Node | undefined): boolean {
+function isEligible(context: ServiceOnNodes, node: Node | undefined): boolean {
   return isUsable(node) && isMeant(context, node);
 }
 
 /** Whether the node should have a task, even if it is away. */
-function isMeant({ service }: ServiceContext, node: Node | undefined): boolean {
+function isMeant({ service }: ServiceOnNodes, node: Node | undefined): boolean {
   const expressions = service.spec.taskTemplate.placement?.constraints;
   if (node === undefined || hasLeft(node) || node.spec.availability === "drain") return false;
   return meetsExpressions(expressions, node);

@@ -250,7 +250,19 @@ export class SimulatedCluster {
           isTaskStateAtLeast(state, "starting") && { findings: { listening } };
         const hasExited = task.status.state === "running" && isTerminal(state);
         const exit = hasExited && { containerStatus: { exitCode: 0 } };
-        const status = { ...task.status, ...renewal, ...found, ...exit, state, message: state };
+        const timestamp =
+          state === task.status.state
+            ? task.status.timestamp
+            : new Date(this.clock.now()).toISOString();
+        const status = {
+          ...task.status,
+          ...renewal,
+          ...found,
+          ...exit,
+          timestamp,
+          state,
+          message: state,
+        };
         tx.put("task", { ...task, status });
       }
     });

@@ -103,7 +103,7 @@ export function countsFailures(service: Service): boolean {
 }
 
 /** An update monitors a task until its next step at least, as Docker does. The delay does not count for a rebalancing, or for finished work. */
-function monitorMsOf(service: Service, task: Task): number {
+export function monitorMsOf(service: Service, task: Task): number {
   const { monitor, delay = 0 } = configOf(service);
   const monitorMs = monitor === undefined ? DEFAULT_MONITOR_MS : millisecondsOf(monitor);
   const isDone = task.status.state === "complete" && isOneShot(task);

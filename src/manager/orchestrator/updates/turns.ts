@@ -20,6 +20,7 @@ import {
   isHeldPrepared,
   isStopFirst,
   type ServiceContext,
+  type ServiceOnNodes,
   type SlotContext,
 } from "../service-context.ts";
 import { newTask } from "../slots/new-tasks.ts";
@@ -44,7 +45,7 @@ export function outdatedIn(context: SlotContext, slot: Slot): SlotState | undefi
 }
 
 /** Whether the update owes the slot a turn. A global service's slot has none while its node takes no tasks. */
-export function isOutdated(context: ServiceContext, slot: Slot): boolean {
+export function isOutdated(context: ServiceOnNodes, slot: Slot): boolean {
   const { slotOrNode, wanted, tasks } = slot;
   if (!wanted.every((task) => isDirty(context, task))) return false;
   if ("nodeID" in slotOrNode && !isOpen(context, context.nodes.get(slotOrNode.nodeID)))
@@ -63,7 +64,7 @@ export function isOutdated(context: ServiceContext, slot: Slot): boolean {
  * Whether the task matches the service, has ended, and is not restarted. Its predecessor continues, since another
  * attempt would end the same way.
  */
-function hasGivenUp(context: ServiceContext, task: Task): boolean {
+function hasGivenUp(context: ServiceOnNodes, task: Task): boolean {
   const { state } = task.status;
   const hasEnded = !isWanted(task) && isTerminal(state) && state !== "shutdown";
   return hasEnded && !isDirty(context, task) && !shouldRestart(task);

@@ -65,6 +65,7 @@ test("every metric moves, and docs/reference/metrics.md has each with its labels
       schedule,
       scaling,
       divergedVolume,
+      fillingDisk,
       lostNode,
       severalManagers,
     ]) {
@@ -256,6 +257,14 @@ async function divergedVolume({ cluster, random, proofs, nodes: [n1] }: Stage) {
   });
   await setAvailability(cluster, random, home, "active");
   await cluster.ask(n1, "DELETE", "/services/files1");
+}
+
+async function fillingDisk({ proofs, nodes: [n1, n2] }: Stage) {
+  const leave = (freeBytes: number) => () => {
+    n2.engine.space = { path: "/data", totalBytes: 40e9, freeBytes };
+  };
+  await proofs.after(leave(5e8), n1, { 'weft_node_disk_low{node="n2",path="/data"}': 1 });
+  await proofs.after(leave(9e9), n1, { 'weft_node_disk_low{node="n2",path="/data"}': 0 });
 }
 
 async function lostNode({ proofs, nodes: [n1, , n3] }: Stage) {

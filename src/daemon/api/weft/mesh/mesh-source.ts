@@ -16,7 +16,7 @@ import type { MeshSurvey, NodeTrace } from "../../../../shared/protocol/assignme
 import type { NodeBackend } from "../../request/backend.ts";
 import { type ApiCall, boolParam } from "../../request/call.ts";
 import { requireLeaderForMember } from "../../request/manager.ts";
-import { findSuggestedService } from "../reports/why.ts";
+import { findSuggestedService } from "../reports/why-scope.ts";
 
 /** The fields of a node that the mesh has too. */
 export interface KnownNode extends Pick<Node, "ingressAddress" | "portProblems"> {
@@ -66,7 +66,9 @@ export function knownInStore(snapshot: Snapshot, nowMs: number): KnownCluster {
     },
     causesOf(serviceID) {
       const service = snapshot.get("service", serviceID);
-      return service === undefined ? [] : diagnose(service).causes;
+      if (service === undefined) return [];
+      const { causes, idlePorts } = diagnose(service);
+      return [...causes, ...idlePorts];
     },
   };
 }

@@ -1,11 +1,14 @@
 /** The answer of `/weft/why`. */
+import type { DeployState } from "../../../../manager/causes/cause.ts";
 import type { CauseAnswer, Condition } from "./cause-answer.ts";
 
 export interface WhyAnswer {
   /** Sorted by name. */
   readonly Services: readonly WhyService[];
-  /** Nodes with a problem. Empty if one service was asked for. */
+  /** Nodes with a problem. A node that was asked for is listed in any case. Empty for a service or stack. */
   readonly Nodes: readonly WhyNode[];
+  /** Facts about the nodes that are no problems. */
+  readonly Remarks?: readonly string[];
   /** This manager is behind or has no leader, so the answer may not be true any more. */
   readonly Outdated: boolean;
 }
@@ -24,6 +27,12 @@ export interface WhyService {
   readonly Causes: readonly WhyCause[];
   /** Facts that may be intended or may pass. They are no problems. */
   readonly Remarks?: readonly string[];
+  /** By remark, the fix for a user who has not intended it. */
+  readonly Advice?: Readonly<Record<string, string>>;
+  /** The state of its last deploy. Managers of 0.4.0 do not send it. */
+  readonly Deploy?: DeployState;
+  /** Set if its last change is a rollback. */
+  readonly Rollback?: "automatic" | "manual";
   /** The service has a local volume, and neither it nor the cluster has chosen a policy. */
   readonly IsDataAtRisk?: true;
 }

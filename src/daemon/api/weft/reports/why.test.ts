@@ -4,6 +4,7 @@ import { makeService, makeTask } from "../../../../shared/cluster/testing/factor
 import { NODE_ID } from "../../testing/fake-manager.ts";
 import { testApi, textOf } from "../../testing/test-api.ts";
 import { overviewOf } from "./overview.ts";
+import type { WhyAnswer } from "./why-answer.ts";
 
 const api = testApi();
 
@@ -29,4 +30,26 @@ it("shows a manager's warnings with its node", async (t) => {
   t.mock.method(api.backend, "status", () => status);
   const cause = (await api.get("/weft/why"))["Nodes"]?.["0"]?.["Causes"]?.["0"];
   assert.partialDeepStrictEqual(cause, { Problem: "full", Fix: "Make room." });
+});
+
+it("takes a name for its service and its stack, then for a node, then for the prefix of an ID", async () => {
+  const inStack = (stack: string) => ({ labels: { "com.docker.stack.namespace": stack } });
+  await api.put(makeService({ id: "db1", name: "shop" }));
+  await api.put(makeService({ id: "n1x", name: "shop_web", spec: inStack("shop") }));
+  await api.put(makeService({ id: "s3", name: "db_main", spec: inStack("db") }));
+  const expected = {
+    "name=shop": "shop,shop_web",
+    "service=shop": "shop",
+    "name=db": "db_main",
+    "name=db1": "shop",
+    "name=n1": "n1",
+  };
+  for (const [query, names] of Object.entries(expected)) {
+    const { Services, Nodes } = (await api.get(`/weft/why?${query}`)) as unknown as WhyAnswer;
+    assert.equal(
+      [...Services.map(({ Name }) => Name), ...Nodes.map(({ Hostname }) => Hostname)].join(),
+      names,
+    );
+  }
+  assert.equal((await api.refusal("/weft/why?name="))[0], 404);
 });

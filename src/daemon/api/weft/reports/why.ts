@@ -1,28 +1,28 @@
 /** `/weft/why`: the causes of services and nodes, with lines of logs. Each manager answers from its own copy. */
 
 import { defined, present } from "../../../../base/data/defined.ts";
-import { NotFoundError } from "../../../../base/errors.ts";
-import { suggestion } from "../../../../base/text/typos.ts";
 import type { Cause } from "../../../../manager/causes/cause.ts";
+import { deployStateOf } from "../../../../manager/causes/deploy-state.ts";
 import { diagnoser } from "../../../../manager/causes/diagnosis.ts";
 import { managerCause, nodeCauses } from "../../../../manager/causes/nodes/node-causes.ts";
 import { scalingLines } from "../../../../manager/causes/services/scale-causes.ts";
+import { rollbackOf } from "../../../../manager/causes/services/update-causes.ts";
+import { subnetRemarks } from "../../../../manager/causes/traffic/subnet-causes.ts";
 import { namesOf, nodeName, slotName, someOf } from "../../../../manager/causes/words.ts";
 import { isAtRisk } from "../../../../manager/local-volumes/volume-policy.ts";
-import { findService } from "../../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../../manager/store/store.ts";
-import { isTerminal, type Node, type Service } from "../../../../shared/cluster/objects.ts";
+import { isTerminal, type Node } from "../../../../shared/cluster/objects.ts";
 import type { Answer, ApiCall } from "../../request/call.ts";
 import { requireManager } from "../../request/manager.ts";
 import { encodeCause } from "./cause-answer.ts";
 import type { WhyAnswer, WhyCause } from "./why-answer.ts";
+import { scopeOf } from "./why-scope.ts";
 
 export function getWhy({ context, query }: ApiCall): Answer {
   const snapshot = requireManager(context).store.view();
-  const name = query.get("service") ?? undefined;
-  const services =
-    name === undefined ? snapshot.list("service") : [findSuggestedService(snapshot, name)];
-  const diagnose = diagnoser(snapshot, context.clock.now());
+  const { services, nodes, isCluster } = scopeOf(snapshot, query);
+  const nowMs = context.clock.now();
+  const diagnose = diagnoser(snapshot, nowMs);
   const encode = (cause: Cause) => whyCause(cause, snapshot);
   const { nodeID, warnings = [], outdated, diskProblem } = context.backend.status();
   // Every command prints the warning about an outdated state.
@@ -35,7 +35,7 @@ export function getWhy({ context, query }: ApiCall): Answer {
   const body: WhyAnswer = {
     Services: services
       .map((service) => {
-        const { condition, summary, restarts, causes, remarks } = diagnose(service);
+        const { condition, summary, restarts, causes, remarks, advice } = diagnose(service);
         return {
           ID: service.id,
           Name: service.spec.name,
@@ -45,31 +45,26 @@ export function getWhy({ context, query }: ApiCall): Answer {
           ...defined({ Scaling: scalingLines(service) }),
           Causes: causes.map(encode),
           ...present({ Remarks: remarks, IsDataAtRisk: isAtRisk(snapshot, service) }),
+          ...defined({
+            Advice: advice.size > 0 ? Object.fromEntries(advice) : undefined,
+            Rollback: rollbackOf(service),
+          }),
+          Deploy: deployStateOf(snapshot, service, diagnose(service), nowMs),
         };
       })
       .sort((a, b) => a.Name.localeCompare(b.Name)),
-    Nodes: (name === undefined ? snapshot.list("node") : [])
+    Nodes: nodes
       .map((node) => ({
         ID: node.id,
         Hostname: nodeName(node),
         Causes: causesOf(node).map(encode),
       }))
-      .filter(({ Causes }) => Causes.length > 0)
+      .filter(({ Causes }) => !isCluster || Causes.length > 0)
       .sort((a, b) => a.Hostname.localeCompare(b.Hostname)),
+    ...present({ Remarks: subnetRemarks(nodes) }),
     Outdated: outdated !== undefined,
   };
   return { status: 200, body };
-}
-
-/** As `findService`. The error for an unknown name suggests the nearest one. */
-export function findSuggestedService(snapshot: Snapshot, reference: string): Service {
-  try {
-    return findService(snapshot, reference);
-  } catch (cause) {
-    if (!(cause instanceof NotFoundError)) throw cause;
-    const names = snapshot.list("service").map(({ spec }) => spec.name);
-    throw new NotFoundError(`${cause.message}${suggestion(reference, names)}`, { cause });
-  }
 }
 
 function whyCause(cause: Cause, snapshot: Snapshot): WhyCause {

@@ -11,7 +11,7 @@ import type { Snapshot } from "../../../../manager/store/store.ts";
 import type { Rebalancing } from "../../../../shared/cluster/objects.ts";
 import type { Answer, ApiCall } from "../../request/call.ts";
 import { requireManager } from "../../request/manager.ts";
-import { findSuggestedService } from "../reports/why.ts";
+import { findSuggestedService } from "../reports/why-scope.ts";
 import type { MoveAnswer, RebalanceAnswer } from "./rebalance-answer.ts";
 
 const NONE: Rebalancing = { id: "", moves: [], results: [] };
