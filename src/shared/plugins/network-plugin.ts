@@ -12,6 +12,8 @@ export const VNI_OPTION = "weft.vni";
 export const OVERHEAD_OPTION = "weft.encryption-overhead";
 /** For a container's endpoint, as `DriverOpts`: what its interface's name begins with, in place of `eth`. */
 export const INTERFACE_OPTION = "weft.interface";
+/** For a container's endpoint too: its aliases, which the Engine must not resolve. */
+export const ALIASES_OPTION = "weft.aliases";
 
 /** The name of Weft's network and IPAM driver on the local Engine, and of the plugin socket. */
 export const PLUGIN_NAME = "weft";

@@ -5,18 +5,20 @@
 import { type Json, stringsOf } from "../../../base/data/decode.ts";
 import { defined } from "../../../base/data/defined.ts";
 import type { DockerEndpoint } from "../../../shared/docker/engine-objects.ts";
-
-const OPTION = "weft.aliases";
+import { ALIASES_OPTION } from "../../../shared/plugins/network-plugin.ts";
 
 /** The part of a new endpoint that hides its aliases from the Engine's DNS. */
 export function hiddenAliases({ Aliases, DriverOpts }: DockerEndpoint): Json {
   if (Aliases.length === 0) return { Aliases: null };
-  return { Aliases: null, DriverOpts: { ...DriverOpts, [OPTION]: JSON.stringify(Aliases) } };
+  return {
+    Aliases: null,
+    DriverOpts: { ...DriverOpts, [ALIASES_OPTION]: JSON.stringify(Aliases) },
+  };
 }
 
 /** An endpoint as users made it. The Engine adds the container's ID to the aliases, and newer ones list all DNS names. */
 export function withAliases(endpoint: DockerEndpoint): Json {
-  const { [OPTION]: hidden, ...options } = endpoint.DriverOpts;
+  const { [ALIASES_OPTION]: hidden, ...options } = endpoint.DriverOpts;
   if (typeof hidden !== "string") return endpoint.raw;
   const aliases = stringsOf(JSON.parse(hidden));
   const [name, ...others] = endpoint.DNSNames;

@@ -15,6 +15,7 @@ import {
 import { stopGraceMsOf } from "../../../shared/cluster/tasks/stop-times.ts";
 import { taskName } from "../../../shared/cluster/tasks/task-names.ts";
 import { expandTemplates, type TemplateNode } from "../../../shared/cluster/tasks/template.ts";
+import { ALIASES_OPTION, INTERFACE_OPTION } from "../../../shared/plugins/network-plugin.ts";
 import type { ContainerConfig, ContainerNetwork } from "../../runtime/runtime.ts";
 
 /** The task's address in the ingress network, without prefix length. Undefined if it publishes no port. */
@@ -46,13 +47,15 @@ export function hostPortsOf(task: Task): readonly PortConfig[] {
   return (task.endpoint?.ports ?? []).filter(({ publishMode }) => publishMode === "host");
 }
 
-/** The service's options for one network. Those that begin with `weft.` are reserved for Weft's own use. */
+/** The service's options for one network. It cannot set Weft's own. */
 function driverOptsOf(
   { spec }: Task,
   { id, name }: { readonly id: string; readonly name: string },
 ): Pick<ContainerNetwork, "driverOpts"> {
   const given = spec.networks?.find(({ target }) => target === id || target === name)?.driverOpts;
-  const options = Object.entries(given ?? {}).filter(([key]) => !key.startsWith("weft."));
+  const options = Object.entries(given ?? {}).filter(
+    ([key]) => ![INTERFACE_OPTION, ALIASES_OPTION].includes(key),
+  );
   return options.length === 0 ? {} : { driverOpts: Object.fromEntries(options) };
 }
 

@@ -17,8 +17,8 @@ export async function dataDirectoriesOf(
   if (!hasStore || OWN_CONTAINERD.test(Containerd.Address)) return [DockerRootDir];
   const config = await readFile(configPath, "utf8").catch(() => "");
   // The tables after the first heading belong to plugins, which have roots of their own.
-  const [general = ""] = config.split(/^\s*\[/m);
-  const root = /^\s*root\s*=\s*["']([^"']+)["']/m.exec(general)?.[1];
+  const [general = ""] = config.split(/^[ \t]*\[/m);
+  const root = /^[ \t]*root[ \t]*=[ \t]*["']([^"'\n]+)["']/m.exec(general)?.[1];
   return [DockerRootDir, root ?? CONTAINERD_ROOT];
 }
 
