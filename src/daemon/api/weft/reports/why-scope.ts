@@ -40,11 +40,11 @@ function named(snapshot: Snapshot, name: string): Scope {
   return { services: [findSuggestedService(snapshot, name, others)], nodes: [] };
 }
 
-/** As `findService`. The error for an unknown name suggests the nearest one. */
+/** As `findService`. The error for an unknown name suggests the nearest one, also among the given nodes and stacks. */
 export function findSuggestedService(
   snapshot: Snapshot,
   reference: string,
-  otherNames: readonly string[] = [],
+  nodesAndStacks?: readonly string[],
 ): Service {
   try {
     return findService(snapshot, reference);
@@ -53,7 +53,10 @@ export function findSuggestedService(
     const names = snapshot
       .list("service")
       .map(({ spec }) => spec.name)
-      .concat(otherNames);
-    throw new NotFoundError(`${cause.message}${suggestion(reference, names)}`, { cause });
+      .concat(nodesAndStacks ?? []);
+    const kinds = nodesAndStacks === undefined ? "service" : "node, stack or service";
+    throw new NotFoundError(`${kinds} ${reference} not found${suggestion(reference, names)}`, {
+      cause,
+    });
   }
 }

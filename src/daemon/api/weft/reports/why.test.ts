@@ -53,3 +53,11 @@ it("takes a name for its service and its stack, then for a node, then for the pr
   }
   assert.equal((await api.refusal("/weft/why?name="))[0], 404);
 });
+
+it("says what it has looked for under an unknown name", async () => {
+  assert.deepEqual(await api.refusal("/weft/why?name=n7"), [
+    404,
+    "node, stack or service n7 not found. Did you mean 'n1'?",
+  ]);
+  assert.deepEqual(await api.refusal("/weft/why?service=n7"), [404, "service n7 not found"]);
+});
