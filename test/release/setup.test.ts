@@ -304,6 +304,7 @@ async function startDockerHosts(): Promise<string> {
     "iputils-ping",
     "ufw",
     "dnf",
+    "rpm",
   ];
   lab = await Lab.create({ engine: false, isFresh: true, releases: ["bookworm"], including });
   const boot = (number: number) => BootedHost.boot(lab.host(number));
