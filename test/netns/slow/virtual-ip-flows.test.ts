@@ -172,7 +172,7 @@ describe("the clients of a virtual IP", { skip: whyNot() }, () => {
   it("reach another task from the port of an attempt that they have given up", async () => {
     const ask: Ask = { protocol: "tcp", address: VIPS[0], port: 80, from: 40_001 };
     const silence =
-      "table inet dead { chain in { type filter hook input priority 0; tcp sport 40001 drop; }; }";
+      "table inet dead { chain silent { type filter hook input priority 0; tcp sport 40001 drop; }; }";
     await inNamespace(overlays.place("b2").namespace, ["nft", silence]);
     await serve("b2");
     assert.equal(await web.ask({ ...ask, deadlineMs: 200 }), "no answer");
