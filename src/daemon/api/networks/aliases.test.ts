@@ -18,6 +18,7 @@ test("an endpoint without aliases keeps its driver options", () => {
   const endpoint = { Aliases: null, DriverOpts: { a: "b" } };
   assert.equal(withAliases(decodeEndpoint(endpoint)), endpoint);
   assert.deepEqual(hiddenAliases(decodeEndpoint(endpoint)), { Aliases: null });
+  assert.deepEqual(hiddenAliases(decodeEndpoint({ Aliases: [] })), { Aliases: [] });
   const options = hiddenAliases(decodeEndpoint({ Aliases: ["x"], DriverOpts: { a: "b" } }));
   assert.deepEqual(withAliases(decodeEndpoint(options)), {
     Aliases: ["x"],

@@ -8,8 +8,8 @@ import type { DockerEndpoint } from "../../../shared/docker/engine-objects.ts";
 import { ALIASES_OPTION } from "../../../shared/plugins/network-plugin.ts";
 
 /** The part of a new endpoint that hides its aliases from the Engine's DNS. */
-export function hiddenAliases({ Aliases, DriverOpts }: DockerEndpoint): Json {
-  if (Aliases.length === 0) return { Aliases: null };
+export function hiddenAliases({ Aliases, DriverOpts, raw }: DockerEndpoint): Json {
+  if (Aliases.length === 0) return { Aliases: raw["Aliases"] ?? null };
   return {
     Aliases: null,
     DriverOpts: { ...DriverOpts, [ALIASES_OPTION]: JSON.stringify(Aliases) },
