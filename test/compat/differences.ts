@@ -23,8 +23,8 @@ export const CLI_20_DIFFERENCES: Readonly<Record<string, string>> = {
 
 /** Commands for which today's Swarm differs from that of Engine 20.10, and Weft keeps the earlier answer. */
 export const AS_IN_ENGINE_20: readonly RegExp[] = [
-  // The error begins with a capital letter.
-  /--filter foo=bar$/,
+  // The error begins with a capital letter. The Engine itself checks the filters of networks.
+  /^docker (?!network ).*--filter foo=bar$/,
   // Only the nodes that run a task need the configuration network. Today's Swarm demands it on the manager too.
   /\borphan\b|^docker service (ps|rm) lost\b/,
 ];
