@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from "node:util";
 import { assert, unreachable } from "../../base/assert.ts";
 import { type Clock, delay, type Timer } from "../../base/clock.ts";
 import { defined } from "../../base/data/defined.ts";
-import { messageOf } from "../../base/errors.ts";
+import { ConflictError, messageOf } from "../../base/errors.ts";
 import { Reconciler } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import { type EndpointProbe, PROBE_TIMEOUT_MS } from "../../base/net/endpoint-probe.ts";
@@ -193,20 +193,31 @@ export class AddressLoop {
     this.#state = afterCount(this.#state, isHalf, clock.monotonic());
   }
 
-  /** Resolves when the node holds the address. The connections may follow later. */
+  /** Resolves when the node holds the address, or another one was faster. The connections may follow later. */
   async #take(link: LANLink, { term, from, isPlanned }: Action & { kind: "take" }): Promise<void> {
     const { flows, holdings, log, program, onTaken } = this.#components;
     const address = this.#address;
-    const held = Promise.withResolvers<void>();
+    const held = Promise.withResolvers<boolean>();
+    const known = this.#claimants();
     const hold = async () => {
+      // A busy kernel can take seconds for the handover's rules, and the next candidate does not wait that long.
+      if (!isPlanned && !this.#claimants().isSubsetOf(known)) {
+        held.resolve(false);
+        throw new ConflictError("another node has taken the address");
+      }
       await holdings.take({ address, link: link.name, term }, () => this.#announce(link));
-      held.resolve();
+      held.resolve(true);
     };
     flows.takeOver({ address, from, isPlanned }, hold).catch(held.reject);
-    await held.promise;
+    if (!(await held.promise)) return;
     if (program !== undefined) this.#state = { ...this.#state, burst: 0 };
     log.info("this node holds a floating address", { address, link: link.name, term });
     onTaken();
+  }
+
+  #claimants(): ReadonlySet<number> {
+    const { claimants = [] } = this.#components.situation(this.#address)?.election ?? {};
+    return new Set(claimants.map(({ node }) => node.index));
   }
 
   async #announce(link: LANLink): Promise<void> {

@@ -14,36 +14,7 @@ import {
   PROBE_MS,
   step,
 } from "./holder-step.ts";
-
-const ADDRESS = "192.168.99.50";
-const macOf = (index: number) => `02:00:00:00:00:0${index}`;
-
-function member(
-  index: number,
-  state: Member["state"],
-  { term, ...more }: Partial<NodeClaims> & { term?: number } = {},
-): Member {
-  const own = `192.168.99.${index}`;
-  const claims = {
-    links: [{ address: `${own}/24`, mac: macOf(index) }],
-    terms: new Map(term === undefined ? [] : [[ADDRESS, term]]),
-    handovers: [],
-    failed: [],
-    obstacles: new Map(),
-    isReady: true,
-    isLeaving: false,
-    hasProgram: false,
-    ...more,
-  };
-  const node = {
-    nodeID: `n${index}`,
-    index,
-    underlayAddress: own,
-    overlayAddress: "",
-    addresses: [],
-  };
-  return { node, state, claims: state === undefined ? undefined : claims };
-}
+import { ADDRESS, macOf, member } from "./testing/members.ts";
 
 /** Runs a node until it takes or releases the address or changes its term, for two minutes at most. `answers` reply to each probe until `silentAt`, and the nodes that are not dead to each count. */
 function run(

@@ -65,6 +65,16 @@ describe("a floating address", { skip }, () => {
     await holder(address, (one) => one === host);
   }
 
+  async function isStillWith({ name }: Host): Promise<void> {
+    const present = (await holder()).name;
+    const lines = swarm.hosts.flatMap((host) =>
+      (host.daemonLog().match(/^.*floating address.*$/gm) ?? []).map(
+        (line) => `${line} on ${host.name}`,
+      ),
+    );
+    assert.equal(present, name, lines.toSorted().slice(-4).join("\n"));
+  }
+
   const whySays = (text: RegExp) =>
     until(async () => text.test(await run("why", "web")), { what: `the cause ${text}` });
 
@@ -185,7 +195,7 @@ describe("a floating address", { skip }, () => {
     await n2.restart();
     await swarm.allReady();
     await lists(/^192.168.99.50 +n\d +n\d, n\d /m);
-    assert.equal(await holder(), next);
+    await isStillWith(next);
   });
 
   it("leaves a host without a carrier, and one whose daemon stays away", async () => {
@@ -195,7 +205,7 @@ describe("a floating address", { skip }, () => {
     const next = await holder(IPV4, (one) => one !== n2);
     await n2.reconnect();
     await swarm.allReady();
-    assert.equal(await holder(), next);
+    await isStillWith(next);
     await moveTo(n2);
     await n2.stopDaemon();
     await holder(IPV4, (one) => one !== n2);
