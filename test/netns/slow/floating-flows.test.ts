@@ -114,6 +114,22 @@ for (const hook of ["newest", "none"] as const) {
       await survive();
     });
 
+    it("keeps the rules of another node's handover when a slower node gives its own up", async () => {
+      await openToAllTasks();
+      const [from, , slow] = hosts;
+      const [address] = FLOATING;
+      await slow.handover({
+        step: "take",
+        move: { address, from: from.node.index, isPlanned: false },
+      });
+      await move(1, async () => {
+        await assert.rejects(slow.handover({ step: "held", failure: "too late" }), /too late/);
+        const flows = await slow.run("nft", "list set ip weft_move_c0a86332 flows");
+        assert.match(flows, /elements/);
+      });
+      await survive();
+    });
+
     it("resets a connection that ends on the old holder, which keeps no copy of the address", async () => {
       const [from] = hosts;
       await floating.serveOn(from, OWN_PORT);

@@ -46,7 +46,7 @@ export class NewHolder {
     try {
       await (first === undefined ? this.#afterDeath(hold) : this.#asPlanned(first, hold));
     } finally {
-      await this.#guard([]);
+      await this.#attempt(() => this.#here.tables.clear(this.#here.handover, "guarded"));
       if (first !== undefined) await this.#ask(from, "end", [], first.ticket);
     }
     const moved = [...this.#inserted.values()].reduce((sum, { length }) => sum + length, 0);
