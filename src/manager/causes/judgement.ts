@@ -11,7 +11,7 @@ export interface Judgement {
 const SYMPTOMS: readonly CauseKind[] = ["crash", "cannot-start", "unhealthy", "server-errors"];
 
 /**
- * Judges the causes of one service. Nobody can silence a problem, so a service that works as intended must have none.
+ * Judges the causes of one service. A problem cannot be silenced, so a service that works as intended must have none.
  *
  * 1. A cause whose harm is seen or certain is a problem.
  * 2. A cause with possible harm is a problem while one of its tasks has a symptom. A symptom without tasks concerns all.
