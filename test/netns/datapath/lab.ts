@@ -54,11 +54,16 @@ export function whyNot(): string | false {
 /** A process with one answer per line, in order or by ID. */
 class LineProcess {
   readonly child: ChildProcess;
+  /** The exit status, or the signal's name. */
+  readonly #exit: Promise<number | string | null>;
   readonly #waiting: ((line: string | undefined) => void)[] = [];
   constructor(namespace: string, script: string, args: readonly string[]) {
     const path = resolvePath(import.meta.dirname, script);
     const command = ["netns", "exec", namespace, ...NODE, path, ...args];
     this.child = spawn("ip", command, { stdio: ["pipe", "pipe", "inherit"] });
+    this.#exit = new Promise((resolve) => {
+      this.child.once("exit", (status, signal) => resolve(status ?? signal));
+    });
     if (this.child.stdout === null) throw new Error("no stdout");
     const lines = createInterface({ input: this.child.stdout });
     lines.on("line", (line) => this.#waiting.shift()?.(line));
@@ -70,14 +75,12 @@ class LineProcess {
     const answer = new Promise<string | undefined>((resolve) => this.#waiting.push(resolve));
     this.child.stdin?.write(`${JSON.stringify(request)}\n`);
     const line = await answer;
-    if (line === undefined) throw new Error("the process ended without an answer");
-    return JSON.parse(line);
+    if (line !== undefined) return JSON.parse(line);
+    throw new Error(`the process ended without an answer: ${await this.#exit}`);
   }
   async end(signal: NodeJS.Signals): Promise<void> {
-    if (this.child.exitCode !== null || this.child.signalCode !== null) return;
-    const gone = new Promise((resolve) => this.child.once("exit", resolve));
     this.child.kill(signal);
-    await gone;
+    await this.#exit;
   }
 }
 
