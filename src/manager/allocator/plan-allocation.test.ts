@@ -677,3 +677,17 @@ test("services of one port keep their numbers until one is left, and an overlap 
   await cluster.change(() => {});
   assert.deepEqual(numbers(await cluster.change((tx) => tx.delete("service", "b"))), ["c 0"]);
 });
+
+test("the record drops a network's table with its last address", async () => {
+  const [cluster, usage, network] = [new Cluster(), new Usage(), makeNetwork()];
+  const tableAfter = async (change: Parameters<Cluster["change"]>[0]) => {
+    usage.follow(await cluster.change(change));
+    return usage.addressesIn(network.id);
+  };
+  const table = await tableAfter((tx) => {
+    tx.put("network", network);
+    tx.put("service", makeService({ id: "a", ports: [makePort()] }));
+  });
+  assert.equal(table.size, 1);
+  assert.notEqual(await tableAfter((tx) => tx.delete("service", "a")), table);
+});

@@ -213,7 +213,9 @@ export class Usage {
     if (this.#unreadable.delete(id)) return;
     const { addresses = [], ports = [], avoided = [] } = usesOf();
     for (const [networkID, address] of addresses) {
-      decrease(this.#addresses.get(networkID) ?? new Map<number, number>(), address);
+      const used = this.#addresses.get(networkID) ?? new Map<number, number>();
+      decrease(used, address);
+      if (used.size === 0) this.#addresses.delete(networkID);
     }
     for (const port of avoided) decrease(this.#avoided, port);
     for (const port of ports) this.#releasePort(portKey(port, port.publishedPort), id);

@@ -124,3 +124,21 @@ function engineWithUsedNetwork(Driver: string): Promise<FakeEngine> {
     response.end(JSON.stringify(request.url?.includes("?") ? [network] : network));
   });
 }
+
+it("forgets a network that is gone and unwanted", async () => {
+  await using engine = await FakeEngine.serve((request, response) => {
+    if (/networks\/(old|wanted)/.test(request.url ?? "")) response.statusCode = 404;
+    response.end(request.url?.includes("filters") ? "[]" : "{}");
+  });
+  const networks = new EngineNetworks(engine.client);
+  const overlay = { networkID: "4bz2", vni: 4097, internal: true };
+  for (const name of ["old", "wanted"])
+    await networks.ensure({ name, subnets: ["10.0.1.0/24"], overlay });
+  await networks.sweep((name) => name === "wanted");
+  const known = (name: string) => [
+    networks.isInternal(name),
+    networks.addressesIn({ name, addresses: ["fd00::9"] }),
+  ];
+  assert.deepEqual(known("old"), [false, ["fd00::9"]]);
+  assert.deepEqual(known("wanted"), [true, []]);
+});

@@ -51,17 +51,17 @@ export class EngineNetworks {
   readonly #client: EngineClient;
   /** One change at a time, because the Engine would create two networks with the same name. */
   readonly #changes = new Serial();
-  /** Networks without an IPv6 subnet on the Engine. */
-  readonly #withoutIPv6 = new Set<string>();
-  readonly #internal = new Set<string>();
+  /** The networks as `ensure` has left them on the Engine, by name. */
+  readonly #ensured = new Map<
+    string,
+    { readonly hasIPv6: boolean; readonly isInternal: boolean }
+  >();
 
   constructor(client: EngineClient) {
     this.#client = client;
   }
 
   ensure(network: RuntimeNetwork): Promise<void> {
-    if (network.overlay?.internal === true) this.#internal.add(network.name);
-    else this.#internal.delete(network.name);
     return this.#changes.run(async () => {
       const found = await this.#find(network.name);
       if (found?.ours === false) throw foreignNetworkError(network.name, found.driver);
@@ -70,8 +70,8 @@ export class EngineNetworks {
         await this.#client.call("POST", "/networks/create", { body: networkBody(network) });
       }
       const { subnets } = stays === true ? found : network;
-      if (subnets.some(isOfIPv6)) this.#withoutIPv6.delete(network.name);
-      else this.#withoutIPv6.add(network.name);
+      const isInternal = network.overlay?.internal === true;
+      this.#ensured.set(network.name, { hasIPv6: subnets.some(isOfIPv6), isInternal });
     });
   }
 
@@ -104,12 +104,12 @@ export class EngineNetworks {
 
   /** The addresses that a container can have in the network now. */
   addressesIn({ name, addresses }: ContainerNetwork): readonly string[] {
-    if (!this.#withoutIPv6.has(name)) return addresses;
+    if (this.#ensured.get(name)?.hasIPv6 !== false) return addresses;
     return addresses.filter((address) => !isOfIPv6(address));
   }
 
   isInternal(name: string): boolean {
-    return this.#internal.has(name);
+    return this.#ensured.get(name)?.isInternal === true;
   }
 
   /** Users' running containers are disconnected first. */
@@ -126,7 +126,10 @@ export class EngineNetworks {
   sweep(isWanted: (name: string) => boolean, forGood = false): Promise<void> {
     return this.#changes.run(async () => {
       let used: unknown;
-      for (const name of await this.list()) {
+      const present = new Set(await this.list());
+      for (const name of this.#ensured.keys())
+        if (!present.has(name) && !isWanted(name)) this.#ensured.delete(name);
+      for (const name of present) {
         if (isWanted(name)) continue;
         try {
           const found = await this.#find(name);
