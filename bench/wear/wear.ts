@@ -1,4 +1,4 @@
-/** The part "wear": stacks come and go, each under new names. The hosts are measured after each one has gone. */
+/** The part "wear": stacks come and go, each under new names. The hosts are measured between two stacks. */
 import { Lab } from "../../src/lab/lab.ts";
 import { until } from "../../src/lab/until.ts";
 import { Swarm } from "../../test/support/swarm.ts";
@@ -6,6 +6,7 @@ import type { Progress } from "../progress.ts";
 import { GAUGES_ENV, type Gauge, gaugesOf } from "./gauges.ts";
 
 const STARTS = { quick: 60, full: 3_000 };
+const READINGS_MAX = 60;
 const REPLICAS = 4;
 /** The stack's tasks, and one more of the lasting service. */
 const STARTS_PER_ROUND = REPLICAS + 1;
@@ -15,7 +16,7 @@ const LASTING = "lasting";
 
 export interface WearReport {
   readonly starts: number;
-  /** The gauges after each round. */
+  /** The gauges after evenly spaced rounds. */
   readonly rounds: readonly (readonly Gauge[])[];
 }
 
@@ -33,9 +34,11 @@ export async function benchWear(
   await swarm.create(LASTING, ...labels, "--constraint", "node.role==worker", "nginx");
   const starts = options.isQuick ? STARTS.quick : STARTS.full;
   const rounds: Gauge[][] = [];
+  const roundsPerReading = Math.ceil(starts / STARTS_PER_ROUND / READINGS_MAX);
   for (let round = 0; round < starts / STARTS_PER_ROUND; round++) {
     progress.step(`${round * STARTS_PER_ROUND} of ${starts} starts`);
     await runRound(swarm, `stack${round}`, FIRST_PORT + round);
+    if ((round + 1) % roundsPerReading !== 0) continue;
     await swarm.tracesAtRest();
     rounds.push((await Promise.all(swarm.hosts.map(gaugesOf))).flat());
   }
