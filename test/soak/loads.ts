@@ -12,22 +12,26 @@ import {
   ALL_PORT,
   DNS_PORT,
   ECHO_PORT,
+  NETWORK,
   type ServiceName,
   type SoakCluster,
   TALK_PORT,
   WEB_PORT,
 } from "./cluster.ts";
+import { clientBehindRouter, NAMESERVER, ROUTER_ADDRESS } from "./router.ts";
 
 export const LOADS = [
   ...(["http fresh", "http kept", "tcp streams", "tcp long", "udp fresh", "udp kept"] as const),
-  ...(["inner fresh", "inner kept", "inner tasks", "global"] as const),
+  ...(["inner fresh", "inner kept", "inner tasks", "inner routed", "global"] as const),
 ] as const;
 export type LoadName = (typeof LOADS)[number];
 
 interface Kind extends Omit<LoadInit, "urls"> {
   readonly service: ServiceName;
   /** A port on every host, or a name in the service's network. */
-  readonly at: { readonly scheme: string; readonly port: number } | { readonly name: string };
+  readonly at:
+    | { readonly scheme: string; readonly port: number }
+    | { readonly name: string; readonly isRouted?: true };
 }
 
 const UDP: Kind = {
@@ -65,11 +69,9 @@ const KINDS: Readonly<Record<LoadName, Kind>> = {
   "inner fresh": INNER,
   "inner kept": { ...INNER, keepAlive: true },
   "inner tasks": { ...INNER, at: { name: "tasks.inner" } },
+  "inner routed": { ...INNER, at: { name: "inner", isRouted: true }, keepAlive: true },
   global: { ...WEB, service: "all", at: { scheme: "http", port: ALL_PORT }, connections: 3 },
 };
-
-/** The resolver address in containers. */
-const NAMESERVER = "127.0.0.11";
 
 /** The results of one time span. */
 export interface LoadSpan {
@@ -99,8 +101,11 @@ export class Loads implements AsyncDisposable {
       const others = { ...patience, ...own };
       const init = pauseMs === undefined ? others : { ...others, pauseMs: pauseMs * pace };
       if ("name" in at) {
-        const inside = { ...init, urls: [`http://${at.name}/`], nameserver: NAMESERVER };
-        return [name, await startLoad(await cluster.caller(), inside)] as const;
+        const [from, nameserver] = at.isRouted
+          ? [await clientBehindRouter(cluster.manager, NETWORK), ROUTER_ADDRESS]
+          : [await cluster.caller(), NAMESERVER];
+        const inside = { ...init, urls: [`http://${at.name}/`], nameserver };
+        return [name, await startLoad(from, inside)] as const;
       }
       const { hosts, lan } = cluster.lab;
       const addresses = hosts.flatMap(({ ip, ipv6 }) => (lan.ipv6 ? [ip, ipv6] : [ip]));

@@ -473,7 +473,7 @@ export function crashHost(number: number): Operation {
   };
 }
 
-/** An endless sequence of random operations from the seed. */
+/** An endless sequence of rounds from the seed, each with every kind of operation. */
 export function* drawnOperations(random: Random): Generator<Operation> {
   const order = (): Order => pick(random, ["stop-first", "start-first"]);
   const service = (): ServiceName => pick(random, SERVICES);
@@ -519,7 +519,10 @@ export function* drawnOperations(random: Random): Generator<Operation> {
     () => restartEngineLive(2 + randomBelow(random, 2)),
     () => crashHost(2 + randomBelow(random, 2)),
   ];
-  for (;;) yield pick(random, draws)();
+  for (;;) {
+    const round = draws.map((draw) => ({ draw, place: random.next() }));
+    for (const { draw } of round.sort((a, b) => a.place - b.place)) yield draw();
+  }
 }
 
 function planned(name: string, act: (cluster: SoakCluster) => Promise<unknown>): Operation {
