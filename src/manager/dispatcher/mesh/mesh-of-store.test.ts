@@ -282,7 +282,13 @@ test("during an update, tasks of the earlier spec get traffic at their own ports
   const endpointsNow = async (image: string, ...ports: PortConfig[]) => {
     await store.update((tx) => {
       const endpoint = endpointOf(...ports);
-      const service = makeService({ id: "web", name: "web", endpoint, task: imageOf(image) });
+      const service = makeService({
+        id: "web",
+        name: "web",
+        ports,
+        endpoint,
+        task: imageOf(image),
+      });
       tx.put("service", { ...service, specVersion: { index: 2 } });
       const endpointOfOld = { endpoint: endpointOf(before) };
       const old = meshTask({ id: "old", spec: service.spec.taskTemplate, ...endpointOfOld });
@@ -302,6 +308,25 @@ test("during an update, tasks of the earlier spec get traffic at their own ports
     [undefined],
     "it stays, and serves both",
   );
+});
+
+test("a rollback keeps the old tasks' target port while the service's endpoint has the other one", async () => {
+  const store = await storeWithMesh();
+  const [good, bad] = [makePort({ targetPort: 80 }), makePort({ targetPort: 8000 })];
+  await store.update((tx) => {
+    const service = makeService({
+      id: "web",
+      name: "web",
+      ports: [good],
+      endpoint: endpointOf(bad),
+    });
+    tx.put("service", service);
+    tx.put(
+      "task",
+      meshTask({ id: "old", spec: service.spec.taskTemplate, endpoint: endpointOf(good) }),
+    );
+  });
+  assert.deepEqual(webOf(meshOf(store))?.endpoints[0]?.portTargets, ["tcp/8080/80"]);
 });
 
 const imageOf = (image: string) => ({ containerSpec: { image } });

@@ -12,6 +12,7 @@ import {
   type Task,
 } from "../../../shared/cluster/objects.ts";
 import { publishAccess } from "../../../shared/cluster/ports/publish-labels.ts";
+import { sameValue } from "../../../shared/cluster/same-value.ts";
 import { isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
 import { isAwayWith, isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { type MeshPort, type PublishedTask, portKey } from "../../../shared/mesh/mesh.ts";
@@ -103,7 +104,10 @@ export function portTargetsOf(
     own.some((port) => port.protocol === protocol && port.targetPort === targetPort);
   const targets = new Map([...routed.filter(isServed), ...own.filter(isIngress)].map(targetOf));
   const isAsNow = routed.map(targetOf).every(([key, target]) => targets.get(key) === target);
-  if (isAsNow || service === undefined || !isTaskDirty(service, task, node)) return [];
+  if (isAsNow || service === undefined) return [];
+  // After a rollback the task stays, but `routed` has the other version's targets until the allocator's next pass.
+  const isAllocated = sameValue(service.endpoint?.spec.ports, service.spec.endpointSpec?.ports);
+  if (isAllocated && !isTaskDirty(service, task, node)) return [];
   return Array.from(targets, ([key, target]) => `${key}/${target}`);
 }
 
