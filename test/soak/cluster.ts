@@ -1,5 +1,6 @@
 /** The cluster under test: three hosts, and a service for each kind of load. */
 import { join } from "node:path";
+import { isDeepStrictEqual } from "node:util";
 import { withPort } from "../../src/base/net/host-port.ts";
 import { REPOSITORY } from "../../src/lab/directories.ts";
 import type { Engines } from "../../src/lab/engines.ts";
@@ -77,10 +78,15 @@ const DRAINS: Readonly<Record<ServiceName, string>> = {
   all: "1s",
 };
 
+/** A change of one of these fields replaces every task. */
+const VERSION_FIELDS = ["ForceUpdate", "ContainerSpec", "Resources", "Networks"] as const;
+type ApiTaskSpec = Readonly<Partial<Record<(typeof VERSION_FIELDS)[number], unknown>>>;
+
 interface ApiService {
   readonly ID: string;
   readonly Spec: {
     readonly Name: string;
+    readonly TaskTemplate: ApiTaskSpec;
     readonly Mode: { readonly Replicated?: { readonly Replicas: number } };
   };
   readonly UpdateStatus?: { readonly State?: string };
@@ -95,6 +101,7 @@ interface ApiNode {
 interface ApiTask {
   readonly NodeID?: string;
   readonly ServiceID: string;
+  readonly Spec: ApiTaskSpec;
   readonly DesiredState: string;
   readonly Status: {
     readonly State: string;
@@ -341,6 +348,11 @@ function refuseUnsettled(
   if (UNDER_WAY.has(state)) throw new LabError(`${Spec.Name}: ${state}`);
   const own = tasks.filter((task) => task.ServiceID === ID);
   const wanted = own.filter((task) => task.DesiredState === "running");
+  // An update has no state until the leader has begun it. A paused node may keep its task.
+  const isOld = (task: ApiTask) =>
+    nodes.some((node) => node.ID === task.NodeID && isOpen(node)) &&
+    VERSION_FIELDS.some((field) => !isDeepStrictEqual(task.Spec[field], Spec.TaskTemplate[field]));
+  if (wanted.some(isOld)) throw new LabError(`${Spec.Name}: a task has an earlier version`);
   const running = wanted.filter((task) => task.Status.State === "running").length;
   // A task that was cancelled before it had a node stays "pending" in the history.
   const stopping = own.filter(
