@@ -122,9 +122,9 @@ export function difference(before: Traces, after: Traces): Record<string, string
 function normalised(text: string): string[] {
   return (
     text
-      // These elements go by themselves.
-      .replaceAll(/elements = \{[^}]*\}/g, (elements) =>
-        elements.includes(" expires ") ? "" : elements,
+      // Expiring elements go by themselves. The others get a line each, so that a removed one changes no other line.
+      .replaceAll(/elements = \{([^}]*)\}/g, (_all, elements: string) =>
+        elements.includes(" expires ") ? "" : elements.replaceAll(",", "\n"),
       )
       .split("\n")
       .map((line) => line.replace(/^(docker0|br-\S+) .*(UP|DOWN|UNKNOWN) .*/, "$1"))
