@@ -8,11 +8,14 @@ import { HostHandover } from "../../../src/node/floating/flows/host-handover.ts"
 import type { TablesComponents } from "../../../src/node/floating/flows/tables.ts";
 import type { Mesh } from "../../../src/shared/mesh/mesh.ts";
 
+/** A late request arrives after the release, because TCP repeats it when a cut is over. */
+export type CutRequests = "lost" | "late";
+
 export type HandoverCall =
   | { readonly step: "mesh"; readonly nodeID: string; readonly mesh: Mesh }
-  /** Answers when the handover calls `hold`. The requests do not use the LAN, so only `isCutOff` lets them fail. */
-  | { readonly step: "take"; readonly move: Takeover; readonly isCutOff?: true }
-  /** Ends that call, and answers when the handover has ended. */
+  /** Answers when the handover calls `hold`. The requests do not use the LAN, so only `requests` disturbs them. */
+  | { readonly step: "take"; readonly move: Takeover; readonly requests?: CutRequests }
+  /** Ends that call, and answers when the handover has ended. It does not wait for late requests. */
   | { readonly step: "held"; readonly failure?: string }
   | {
       readonly step: "release";
@@ -25,7 +28,8 @@ export type HandoverCall =
 let handover: HostHandover | undefined;
 let mesh: Mesh | undefined;
 let held = Promise.withResolvers<void>();
-let isCutOff = false;
+let requests: CutRequests | undefined;
+let released = Promise.withResolvers<void>();
 let taking = Promise.resolve();
 
 /** `directory`: for the sockets of all hosts. */
@@ -43,7 +47,8 @@ export async function perform(
       );
       return;
     case "take":
-      isCutOff = call.isCutOff === true;
+      requests = call.requests;
+      released = Promise.withResolvers();
       return await new Promise((resolve, reject) => {
         held = Promise.withResolvers();
         const hold = () => {
@@ -56,15 +61,17 @@ export async function perform(
     case "held":
       if (call.failure === undefined) held.resolve();
       else held.reject(new Error(call.failure));
-      return await taking;
+      return requests === "late" ? undefined : await taking;
     case "release":
-      return await handover?.release(
+      await handover?.release(
         call.address,
         async () => {
           await runTool("ip", ["address", "delete", call.cidr, "dev", "eth0"]);
         },
         call.holder,
       );
+      released.resolve();
+      return requests === "late" ? await taking : undefined;
     case "reset":
       return await handover?.reset();
   }
@@ -74,10 +81,11 @@ function peersOf(nodeID: string, sockets: string): FlowPeers {
   return {
     nodeID,
     mesh: () => mesh,
-    request: (to, payload) =>
-      isCutOff
-        ? Promise.reject(new Error("cut off"))
-        : buffer(connect({ path: sockets + to, allowHalfOpen: true }).end(payload)),
+    async request(to, payload) {
+      if (requests === "lost") throw new Error("cut off");
+      if (requests === "late") await released.promise;
+      return await buffer(connect({ path: sockets + to, allowHalfOpen: true }).end(payload));
+    },
     serve(answer) {
       const serve = async (socket: Socket) =>
         socket.end(await answer(await buffer(socket.iterator({ destroyOnReturn: false }))));

@@ -3,6 +3,7 @@ import { isOfIPv6 } from "../../../src/base/net/ip-address.ts";
 import { NO_INGRESS } from "../../../src/shared/mesh/mesh.ts";
 import { type Host, inNamespace, LAN, type Lab, lan6, SUBNET, SUBNET6 } from "../datapath/lab.ts";
 import type { Mesh } from "../datapath/mesh.ts";
+import type { CutRequests } from "./handover-calls.ts";
 
 export const FLOATING = [`${LAN}.50`, lan6(`${LAN}.50`)] as const;
 
@@ -75,20 +76,21 @@ export class Moves {
   }
 
   /** The host is cut off, takes the addresses of the living holder, and gives way again. The client learns nothing. */
-  async takeInError(host: Host, holder: Host): Promise<void> {
+  async takeInError(host: Host, holder: Host, requests: CutRequests): Promise<void> {
     await this.#lab.setConnected(host, false);
     for (const address of FLOATING) {
       const move = { address, from: holder.node.index, isPlanned: false };
-      await host.handover({ step: "take", move, isCutOff: true });
+      await host.handover({ step: "take", move, requests });
       await add(host, address);
       await host.handover({ step: "held" });
+      await release(host, address, holder);
     }
-    await this.reconnect(host, holder);
+    await this.#lab.setConnected(host, true);
   }
 
   /** The host gives way, and returns. */
-  async reconnect(host: Host, holder?: Host): Promise<void> {
-    for (const address of FLOATING) await release(host, address, holder);
+  async reconnect(host: Host): Promise<void> {
+    for (const address of FLOATING) await release(host, address);
     await this.#lab.setConnected(host, true);
   }
 

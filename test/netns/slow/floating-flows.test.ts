@@ -105,14 +105,15 @@ for (const hook of ["newest", "none"] as const) {
       await survive();
     });
 
-    it("keeps the flows if a node that was cut off has taken the address, and gives way", async () => {
-      // Without flow offload, the holder's conntrack rejects a connection whose data has passed it by.
-      await openToAllTasks(hook === "none" ? ["idle", "datagrams"] : FLOW_KINDS);
-      await floating.moves.takeInError(hosts[1], hosts[0]);
-      await survive();
-      await move(1);
-      await survive();
-    });
+    for (const requests of ["lost", "late"] as const)
+      it(`keeps the flows if a node that was cut off takes the address and gives way, with ${requests} requests`, async () => {
+        // Without flow offload, the holder's conntrack rejects a connection whose data has passed it by.
+        await openToAllTasks(hook === "none" ? ["idle", "datagrams"] : FLOW_KINDS);
+        await floating.moves.takeInError(hosts[1], hosts[0], requests);
+        await survive();
+        await move(1);
+        await survive();
+      });
 
     it("keeps the rules of another node's handover when a slower node gives its own up", async () => {
       await openToAllTasks();

@@ -25,6 +25,8 @@ export class HostHandover implements FlowHandover {
   readonly #oldHolder: OldHolder;
   /** Handovers to this node that are in progress, by address. They never reject. */
   readonly #arriving = new Map<string, Promise<unknown>>();
+  /** Their leaders, by address. */
+  readonly #taking = new Map<string, NewHolder>();
   /** Handovers from a holder that seemed dead, by address. They can be undone until the next handover begins. */
   readonly #unplanned = new Map<string, NewHolder>();
 
@@ -61,11 +63,15 @@ export class HostHandover implements FlowHandover {
     const settled = Promise.allSettled([work]);
     this.#arriving.set(address, settled);
     await settled;
-    if (this.#arriving.get(address) === settled) this.#arriving.delete(address);
+    if (this.#arriving.get(address) === settled) {
+      this.#arriving.delete(address);
+      this.#taking.delete(address);
+    }
     await work;
   }
 
   async release(address: string, drop: () => Promise<void>, holder?: number): Promise<void> {
+    this.#taking.get(address)?.released();
     await this.#oldHolder.release(address, drop);
     const taken = this.#unplanned.get(address);
     this.#unplanned.delete(address);
@@ -87,6 +93,7 @@ export class HostHandover implements FlowHandover {
     const here = this.#here({ id: randomInt(2 ** 32), address, from, to });
     const ask = (node: MeshNode, request: Request) => this.#ask(node, request);
     const taking = new NewHolder({ ask, mesh: this.#peers.mesh, log: this.#components.log }, here);
+    this.#taking.set(address, taking);
     if (!isPlanned) this.#unplanned.set(address, taking);
     await taking.takeOver(isPlanned, hold);
   }

@@ -32,6 +32,9 @@ export class NewHolder {
   readonly #targets: ReadonlyMap<string, Target>;
   /** The flows that have an entry here, by the index of their task's node. */
   readonly #inserted = new Map<number, readonly MovingFlow[]>();
+  /** The moves that have begun after a death. They never reject. */
+  readonly #moves: Promise<void>[] = [];
+  #isReleased = false;
 
   constructor(components: NewHolderComponents, here: HandoverHere) {
     this.#components = components;
@@ -58,10 +61,16 @@ export class NewHolder {
     return this.#here.handover.from;
   }
 
+  /** This node gives the address up. A list that arrives later must not draw flows here. */
+  released(): void {
+    this.#isReleased = true;
+  }
+
   /** The old holder was alive, and has kept the address and its entries. A handover with this ID returns the flows to its zone. */
   async undo(id: number): Promise<void> {
     const { handover, mesh } = this.#here;
     const back = { ...handover, id, from: handover.to, to: handover.from };
+    await Promise.all(this.#moves);
     await Promise.all(
       mesh.nodes.map(async (node) => {
         const flows = this.#inserted.get(node.index);
@@ -84,8 +93,12 @@ export class NewHolder {
     await Promise.all(
       nodes.map(async (node) => {
         const { flows } = (await this.#ask(node, "list-zone")) ?? EMPTY_ANSWER;
-        await this.#insert(await entries, node, this.#byNode(flows).get(node) ?? []);
-        await this.#move(node);
+        const listed = await entries;
+        if (this.#isReleased) return;
+        const ofNode = this.#byNode(flows).get(node) ?? [];
+        const moving = this.#insert(listed, node, ofNode).then(() => this.#move(node));
+        this.#moves.push(moving);
+        await moving;
       }),
     );
   }
