@@ -115,6 +115,17 @@ for (const hook of ["newest", "none"] as const) {
         await survive();
       });
 
+    it("answers the UDP flows at a dead holder's own address when it returns", async () => {
+      const [from, to, third] = hosts;
+      await clients.open(flowsTo([from.node.underlayAddress], PORT, 30, ["datagrams"]));
+      hosts = [to, third, from];
+      await floating.moves.failOver(from, to);
+      await floating.moves.reconnect(from);
+      const outcomes = (await clients.check([])).map(({ outcome }) => outcome);
+      // The other nodes' tasks see another port, because the moved entry has the client's own.
+      assert.deepEqual(new Set(outcomes).difference(new Set(["alive"])), new Set(["changed"]));
+    });
+
     it("keeps the rules of another node's handover when a slower node gives its own up", async () => {
       await openToAllTasks();
       const [from, , slow] = hosts;

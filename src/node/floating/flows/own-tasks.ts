@@ -24,7 +24,9 @@ export interface HandoverHere {
 export async function listZone(here: HandoverHere): Promise<readonly MovingFlow[]> {
   const entries = await listEntries(here.handover.address);
   const flows = listOfZone(entries, here.mesh, here.handover);
-  if (flows.length > 0) await prepareWith(entries, here, flows);
+  if (flows.length === 0) return flows;
+  await prepareWith(entries, here, flows);
+  await here.tables.assign(here.handover, "dead", macsOf(here, [here.handover.from]));
   return flows;
 }
 

@@ -40,6 +40,7 @@ export function deletion(table: string): string {
  *
  * - `flows`: moving flows as this node's tasks see them. Their requests skip conntrack, so they may come from either holder.
  * - `senders`: the MAC addresses of the holders in the tunnel.
+ * - `dead`: that of a dead holder. Flows through its own address have moved too, so its datagrams begin new ones if it returns.
  * - `guarded`: protocols whose unknown flows to the address are dropped. A SYN passes.
  * - `closed`: the same, and a SYN is dropped too. It ends with the address, because the host's containers are clients then.
  */
@@ -53,10 +54,12 @@ export function handoverTable(address: string): string {
   return `${deletion(table)}table ${table} {
     set flows { type inet_proto . ${end} . ${end}; flags dynamic,timeout; timeout ${MOVE_S}s; size ${2 * FLOWS_MAX}; }
     set senders { type ether_addr; flags timeout; timeout ${MOVE_S}s; }
+    set dead { type ether_addr; flags timeout; timeout ${MOVE_S}s; }
     set guarded { type inet_proto; flags timeout; }
     set closed { type inet_proto; flags timeout; }
     chain before_conntrack {
       type filter hook prerouting priority -310;
+      iifname "${LINK}" ether saddr @dead meta l4proto udp accept
       ${fromHolder} tcp flags & (syn | ack) == syn delete @flows { ${request} } accept
       ${fromHolder} ${request} @flows ether saddr set ${NO_NODE} notrack
     }
@@ -81,7 +84,7 @@ export function flowAdditions(address: string, entries: readonly Entry[]): strin
   return additions(`${tableOf(address)} flows`, elements);
 }
 
-export type SmallSet = "senders" | "guarded" | "closed";
+export type SmallSet = "senders" | "dead" | "guarded" | "closed";
 
 /** Replaces the elements of a small set of the handover's table. */
 export function assignment(address: string, set: SmallSet, elements: readonly string[]): string {
