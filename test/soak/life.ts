@@ -144,7 +144,11 @@ export class Life implements AsyncDisposable {
       ...damage.services,
       ...faults.flatMap(({ service }) => service ?? []),
     ]);
-    return [...faults, ...disagreements(await askWhy(this.cluster.manager), failing)];
+    const hasLackedMemory = this.cluster
+      .outagesSince(0)
+      .some(({ kind }) => kind === "host is slow");
+    const why = await askWhy(this.cluster.manager);
+    return [...faults, ...disagreements(why, failing, hasLackedMemory)];
   }
 }
 

@@ -18,14 +18,25 @@ export function underWay({ Services }: WhyAnswer): readonly string[] {
   return busy.map(({ Name }) => Name).filter((name) => name !== "data_report");
 }
 
-/** `failing` are the services whose checks fail. Only the services of stacks have checks. */
-export function disagreements(why: WhyAnswer, failing: ReadonlySet<string>): readonly Fault[] {
+/**
+ * `failing` are the services whose checks fail. Only the services of stacks have checks.
+ * A task keeps its warning after its host has lacked memory, although its clients are served again.
+ */
+export function disagreements(
+  why: WhyAnswer,
+  failing: ReadonlySet<string>,
+  hasLackedMemory: boolean,
+): readonly Fault[] {
   const busy = underWay(why);
   return why.Services.filter(({ Name }) => Name.includes("_")).flatMap(
     ({ Name, Condition, Summary, Causes }) => {
       const seen = [`${Condition}: ${Summary}`, ...Causes.map(({ Problem }) => Problem)].join("; ");
       if (busy.includes(Name)) return [{ expected: `${Name} settles`, seen }];
-      if (Causes.length > 0 === failing.has(Name)) return [];
+      const present = Causes.filter(
+        ({ Kind, Severity }) =>
+          !(hasLackedMemory && Kind === "out-of-memory" && Severity === "warning"),
+      );
+      if (present.length > 0 === failing.has(Name)) return [];
       return [
         { expected: `weft why calls ${Name} ${failing.has(Name) ? "unhealthy" : "healthy"}`, seen },
       ];
