@@ -31,7 +31,7 @@ const IDENTITY_BYTES = 48;
 /** In the identity. */
 const LOCAL_ADDRESS_AT = 4;
 const REMOTE_ADDRESS_AT = 20;
-const RQUEUE_AT = 56;
+export const RQUEUE_AT = 56;
 const WQUEUE_AT = 60;
 export const ANSWER_BYTES = 72;
 /** Offsets in struct tcp_info. */

@@ -6,11 +6,17 @@
 import { dump } from "../netlink/dump.ts";
 import { find, NLM_F_DUMP, request, uintOf } from "../netlink/message.ts";
 import { NETLINK_SOCK_DIAG, openNetlinkSocket } from "../netlink/netlink-socket.ts";
-import { writeU32 } from "../system/byte-order.ts";
+import { readU32, writeU32 } from "../system/byte-order.ts";
 import { libc } from "../system/libc.ts";
 import { inNetworkNamespace } from "../system/netns.ts";
 import { AF_INET, AF_INET6, IPPROTO_TCP } from "../system/sockets.ts";
-import { ANSWER_BYTES, REQUEST_BYTES, SOCK_DIAG_BY_FAMILY, STATES_AT } from "./socket-diag.ts";
+import {
+  ANSWER_BYTES,
+  REQUEST_BYTES,
+  RQUEUE_AT,
+  SOCK_DIAG_BY_FAMILY,
+  STATES_AT,
+} from "./socket-diag.ts";
 
 const TCP_LISTEN = 10;
 /** Offsets in struct inet_diag_msg. */
@@ -24,6 +30,8 @@ export interface TCPListener {
   readonly port: number;
   /** The socket has the option IPV6_V6ONLY. */
   readonly isIPv6Only: boolean;
+  /** The number of connections that the program has not accepted yet. */
+  readonly waiting: number;
 }
 
 /** `namespace` is its file, and absent for that of this process. Throws if the kernel lacks `CONFIG_INET_DIAG`. */
@@ -46,6 +54,7 @@ function* listenersOf(fd: number, family: number): Generator<TCPListener> {
         address: bytes.subarray(from, from + (family === AF_INET ? 4 : 16)),
         port: bytes.readUInt16BE(body.at + PORT_AT),
         isIPv6Only: uintOf(bytes, find(bytes, attributes, INET_DIAG_SKV6ONLY)) === 1,
+        waiting: readU32(bytes, body.at + RQUEUE_AT),
       };
     }
   }

@@ -2,6 +2,7 @@
 
 import type { Clock } from "../../base/clock.ts";
 import type { FailingRoute } from "../../shared/cluster/objects/proxy-problem.ts";
+import { AcceptWatch } from "./accept-watch.ts";
 import type { CertificateFiles } from "./certificate-files.ts";
 import {
   desiredTables,
@@ -47,6 +48,7 @@ export class HAProxyProcess {
   readonly #api: RuntimeAPI;
   readonly #init: ProcessInit;
   readonly #failures = new RouteFailures();
+  readonly #accepts = new AcceptWatch();
   /** Spares an idle proxy the statistics of all backends. */
   #looked:
     | { activity: string; routes: readonly ProxyRoute[]; counts: Map<string, Outcomes> }
@@ -59,6 +61,7 @@ export class HAProxyProcess {
   /** By `backend/server`. */
   #gone = new Map<string, { readonly since: number; readonly isReset: boolean }>();
   #isRetired = false;
+  #isStalled = false;
 
   /** Undefined if the process has ended. */
   static async connect(number: number, init: ProcessInit): Promise<HAProxyProcess | undefined> {
@@ -85,6 +88,15 @@ export class HAProxyProcess {
   /** A retired process accepts no connection. It serves those that it has, and gets all changes. */
   get isRetired(): boolean {
     return this.#isRetired;
+  }
+
+  /** Whether `checkListeners` has found that it accepts no connections. */
+  get isStalled(): boolean {
+    return this.#isStalled;
+  }
+
+  async checkListeners(): Promise<void> {
+    this.#isStalled = await this.#accepts.isStalled(this.#api, this.shape.ports);
   }
 
   /** Whether a service without a route still has an index. */

@@ -103,6 +103,13 @@ export class ManagedHAProxy implements HttpProxy {
     );
   }
 
+  async checkListeners(): Promise<void> {
+    await this.#serial.run(async () => await this.#pool.current?.checkListeners());
+    if (this.#pool.current?.isStalled !== true) return;
+    this.#init.log.warn("HAProxy accepts no connections, and is replaced");
+    await this.#reconcile();
+  }
+
   async stop(): Promise<void> {
     this.#isStopped = true;
     await this.#pool.stop();

@@ -125,7 +125,8 @@ export class ProcessPool {
     this.#program = program;
     const current = this.current;
     const digest = digestOf(this.#init.directory, program, sockets);
-    const isKept = current?.shape.digest === digest && !this.#isOutdated(current);
+    const isKept =
+      current?.shape.digest === digest && !current.isStalled && !this.#isOutdated(current);
     if (isKept && (await current.hasRoomFor(routing))) return [];
     const capacity = capacityFor(routing.routes.length);
     // After a crash a retired process may still have the listening sockets.

@@ -41,14 +41,18 @@ export async function readStatistics(api: RuntimeAPI, backend?: string): Promise
   return rowsOf(await api.ask(`show stat ${backend ?? -1} ${backend ? -1 : 2} -1`), ",");
 }
 
+export async function readFrontends(api: RuntimeAPI): Promise<readonly Row[]> {
+  return rowsOf(await api.ask("show stat -1 1 -1"), ",");
+}
+
 export async function countOpenFrontends(api: RuntimeAPI): Promise<number> {
-  const rows = rowsOf(await api.ask("show stat -1 1 -1"), ",");
+  const rows = await readFrontends(api);
   return rows.filter((row) => ["OPEN", "FULL"].includes(row("status"))).length;
 }
 
 /** A text that changes with each request and response. It costs far less than the backends' statistics. */
 export async function readActivity(api: RuntimeAPI): Promise<string> {
-  const rows = rowsOf(await api.ask("show stat -1 1 -1"), ",");
+  const rows = await readFrontends(api);
   return rows.flatMap((row) => ["req_tot", "bout", "hrsp_5xx"].map(row)).join();
 }
 

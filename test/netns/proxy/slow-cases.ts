@@ -2,7 +2,9 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { createHash, randomBytes } from "node:crypto";
+import { once } from "node:events";
 import { copyFileSync, existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { connect } from "node:net";
 import { machine } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
@@ -11,6 +13,7 @@ import { chromium } from "playwright-core";
 import { FakeClock } from "../../../src/base/testing/fake-clock.ts";
 import { runOk } from "../../../src/lab/process.ts";
 import { until } from "../../../src/lab/until.ts";
+import { socketOf } from "../../../src/node/proxy/process-files.ts";
 import type { ProxyRoute } from "../../../src/node/proxy/proxy.ts";
 import { ask, presented, webSocket } from "./clients.ts";
 import { certificate, ProxyHost, route } from "./proxy-host.ts";
@@ -93,6 +96,34 @@ export function slowCases(root?: string): void {
       what: "another",
     });
     assert.equal(await ask("http://next.test/"), "a");
+  });
+
+  it("replaces an HAProxy that accepts no connections, and serves the waiting clients", async () => {
+    await using host = ProxyHost.create(root);
+    await host.apply([route("shop", [await host.task("a")])]);
+    assert.equal(await ask("http://shop.test/"), "a");
+    const [first] = host.pids;
+    await runOk(["python3", join(import.meta.dirname, "stop-polling.py"), `${first}`]);
+    const waiting = ask("http://shop.test/");
+    await lookTwiceAtWaitingClient(host);
+    assert.notEqual(host.pids.at(-1), first);
+    assert.equal(await waiting, "a");
+  });
+
+  it("keeps an HAProxy that lets clients wait at its limit of connections", async () => {
+    await using host = ProxyHost.create(root);
+    await host.apply([route("shop", [await host.task("a")])]);
+    const before = host.pids;
+    const admin = connect(socketOf(host.directory, 1));
+    await text(admin.end("set maxconn global 1\n"));
+    const idle = connect(80, "127.0.0.1");
+    idle.write("GET / HTTP/1.1\r\nHost: shop.test\r\n\r\n");
+    await once(idle, "data");
+    const waiting = ask("http://shop.test/");
+    await lookTwiceAtWaitingClient(host);
+    assert.deepEqual(host.pids, before);
+    idle.destroy();
+    assert.equal(await waiting, "a");
   });
 
   it("replaces an HAProxy with an outdated library when the daemon restarts", {
@@ -215,4 +246,11 @@ export function slowCases(root?: string): void {
       assert.equal(await page.evaluate(echo), "open");
     },
   );
+}
+
+async function lookTwiceAtWaitingClient({ proxy }: ProxyHost): Promise<void> {
+  const isWaiting = async () => /^LISTEN +1 /m.test(await runOk(["ss", "-Hltn", "sport = 80"]));
+  await until(isWaiting, { what: "a waiting client" });
+  await proxy.checkListeners();
+  await proxy.checkListeners();
 }

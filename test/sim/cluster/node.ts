@@ -159,6 +159,7 @@ export class SimNode {
       onProblems: (listener) => running.onProblems(() => daemon.post(0, listener)),
       counts: async () => new Map(),
       failingRoutes: async () => [],
+      checkListeners: async () => {},
       stop: async () => {},
     };
   }

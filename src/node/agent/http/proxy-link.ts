@@ -144,13 +144,16 @@ export class ProxyLink {
   }
 
   #lookIn(delayMs: number): void {
-    const { clock, log } = this.#components;
+    const { clock, log, proxy } = this.#components;
     this.#look?.cancel();
     if (this.#isStopped) return;
     this.#look = clock.timer("failing routes", delayMs, () => {
       if (this.#view !== NO_ROUTES) this.#lookIn(LOOK_MS.steady);
       this.#setFailingRoutes().catch((error: unknown) => {
         log.debug("the proxy's counts cannot be read", { error });
+      });
+      proxy.checkListeners().catch((error: unknown) => {
+        log.debug("the proxy's listeners cannot be read", { error });
       });
     });
   }

@@ -31,6 +31,8 @@ export class FakeProxy implements HttpProxy {
     return this.counted;
   }
 
+  async checkListeners(): Promise<void> {}
+
   async failingRoutes(): Promise<readonly FailingRoute[]> {
     return [];
   }

@@ -48,7 +48,7 @@ function listenOn(...ports: readonly number[]): void {
   const address = Buffer.alloc(4);
   node.sockets = decodeSockets(
     {},
-    ports.map((port) => ({ address, port, isIPv6Only: false })),
+    ports.map((port) => ({ address, port, isIPv6Only: false, waiting: 0 })),
   );
 }
 
