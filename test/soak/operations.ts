@@ -218,6 +218,15 @@ export function changeTarget(order: Order): Operation {
   });
 }
 
+/** Rolls such a change back while the old tasks still serve. */
+export function rollbackTarget(order: Order): Operation {
+  return planned(`rollback of a new target port of echo, ${order}`, async (cluster) => {
+    const ports = ["--publish-rm", "7", "--publish-add", `${ECHO_PORT}:8`];
+    await cluster.update("echo", "--args", `sh -c '${echoOn(8)}'`, ...ports, ...orderFlags(order));
+    await cluster.docker("service", "rollback", "--detach", "echo");
+  });
+}
+
 /** Changes the image and adds a port in one update. */
 export function changeImageAndPorts(order: Order): Operation {
   return planned(`update --image and --publish-add of web, ${order}`, async (cluster) => {
@@ -502,6 +511,7 @@ export function* drawnOperations(random: Random): Generator<Operation> {
     () => limitPerNode(published(), order()),
     () => changeResources(service(), 64 + 4 * randomBelow(random, 16), order()),
     () => changeTarget(order()),
+    () => rollbackTarget(order()),
     () => changeImageAndPorts(order()),
     () => changeNetworks(published(), order()),
     () => changeEndpointMode(),
