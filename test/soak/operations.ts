@@ -218,7 +218,7 @@ export function changeTarget(order: Order): Operation {
   });
 }
 
-/** Rolls such a change back while the old tasks still serve. */
+/** Changes the target port, and rolls back while the old tasks still serve. */
 export function rollbackTarget(order: Order): Operation {
   return planned(`rollback of a new target port of echo, ${order}`, async (cluster) => {
     const ports = ["--publish-rm", "7", "--publish-add", `${ECHO_PORT}:8`];

@@ -25,7 +25,7 @@ export class HostHandover implements FlowHandover {
   readonly #oldHolder: OldHolder;
   /** Handovers to this node that are in progress, by address. They never reject. */
   readonly #arriving = new Map<string, Promise<unknown>>();
-  /** Their leaders, by address. */
+  /** The same handovers, so that a release can stop their moves. */
   readonly #taking = new Map<string, NewHolder>();
   /** Handovers from a holder that seemed dead, by address. They can be undone until the next handover begins. */
   readonly #unplanned = new Map<string, NewHolder>();

@@ -40,7 +40,8 @@ export function deletion(table: string): string {
  *
  * - `flows`: moving flows as this node's tasks see them. Their requests skip conntrack, so they may come from either holder.
  * - `senders`: the MAC addresses of the holders in the tunnel.
- * - `dead`: that of a dead holder. Flows through its own address have moved too, so its datagrams begin new ones if it returns.
+ * - `dead`: the MAC address of a dead holder. The flows through that node's own IP address move too. If the node returns,
+ *   its datagrams pass conntrack and begin new flows.
  * - `guarded`: protocols whose unknown flows to the address are dropped. A SYN passes.
  * - `closed`: the same, and a SYN is dropped too. It ends with the address, because the host's containers are clients then.
  */
