@@ -7,6 +7,13 @@ import type { CutRequests } from "./handover-calls.ts";
 
 export const FLOATING = [`${LAN}.50`, lan6(`${LAN}.50`)] as const;
 
+export interface MoveHooks {
+  /** Runs while both hosts are ready, and only the old one has the address. */
+  readonly whenReady?: () => Promise<unknown>;
+  /** Runs while both hosts have the address, and the old one does not know that. */
+  readonly whenBothHold?: (address: string) => Promise<unknown>;
+}
+
 export class Moves {
   readonly #lab: Lab;
   readonly #client: string;
@@ -31,9 +38,13 @@ export class Moves {
     return new Moves(lab, client);
   }
 
-  /** Adds the address, and does to the client what an announcement does. */
   async hold(host: Host, address: string): Promise<void> {
     await add(host, address);
+    await this.announce(host, address);
+  }
+
+  /** Does to the client what an announcement does. */
+  async announce(host: Host, address: string): Promise<void> {
     const mac = (await host.run("cat", "/sys/class/net/eth0/address")).trim();
     await this.onClient(
       "ip",
@@ -49,15 +60,15 @@ export class Moves {
     );
   }
 
-  /** `meanwhile` runs while both hosts are ready, and the old one has the address. */
-  async move(from: Host, to: Host, meanwhile?: () => Promise<unknown>): Promise<void> {
+  async move(from: Host, to: Host, { whenReady, whenBothHold }: MoveHooks = {}): Promise<void> {
     for (const address of FLOATING) {
       await to.handover({
         step: "take",
         move: { address, from: from.node.index, isPlanned: true },
       });
-      await meanwhile?.();
+      await whenReady?.();
       await this.hold(to, address);
+      await whenBothHold?.(address);
       await Promise.all([to.handover({ step: "held" }), release(from, address, to)]);
     }
   }

@@ -6,7 +6,7 @@ import { FLOW_KINDS, type FlowKind } from "../../support/kept/flows.ts";
 import { broken, flowsTo, type KeptClients } from "../../support/kept/kept-clients.ts";
 import { type Host, whyNot } from "../datapath/lab.ts";
 import { FloatingLab, PORT } from "../floating/floating-lab.ts";
-import { FLOATING } from "../floating/moves.ts";
+import { FLOATING, type MoveHooks } from "../floating/moves.ts";
 
 const OWN_PORT = 443;
 const TABLES_OF_0_3_0 = `
@@ -37,9 +37,9 @@ for (const hook of ["newest", "none"] as const) {
       await openToAllTasks();
       for (const address of FLOATING)
         await clients.stream({ address, port: PORT, everyMs: 10, waitMs: 60_000 });
-      await move(1, survive);
-      await move(1, survive);
-      await move(2, survive);
+      await move(1, { whenReady: survive });
+      await move(1, { whenReady: survive });
+      await move(2, { whenReady: survive });
       const attempts = await clients.endStreams();
       assert.ok(attempts.length > 0);
       assert.deepEqual(
@@ -49,6 +49,19 @@ for (const hook of ["newest", "none"] as const) {
       // An answer is dropped if it meets the microseconds in which its entry is replaced.
       const lost = (await survive()).reduce((sum, flow) => sum + flow.lost, 0);
       assert.ok(lost <= 2, `${lost} datagrams were lost`);
+    });
+
+    it("keeps the new holder's connections if the old holder announces the address once more", async () => {
+      const [from, to] = hosts;
+      const whenBothHold = async (address: string) => {
+        await clients.open(flowsTo([address], PORT, 12, ["idle"]));
+        await floating.moves.announce(from, address);
+        // Each connection sends a request to the old holder. TCP repeats it after the next announcement.
+        await clients.check([], 0);
+        await floating.moves.announce(to, address);
+      };
+      await move(1, { whenBothHold });
+      await survive();
     });
 
     it("keeps the flows to other nodes' tasks when the holder dies, twice, and in a planned move after that", async () => {
@@ -134,11 +147,12 @@ for (const hook of ["newest", "none"] as const) {
         step: "take",
         move: { address, from: from.node.index, isPlanned: false },
       });
-      await move(1, async () => {
+      const whenReady = async () => {
         await assert.rejects(slow.handover({ step: "held", failure: "too late" }), /too late/);
         const flows = await slow.run("nft", "list set ip weft_move_c0a86332 flows");
         assert.match(flows, /elements/);
-      });
+      };
+      await move(1, { whenReady });
       await survive();
     });
 
@@ -186,10 +200,10 @@ for (const hook of ["newest", "none"] as const) {
     }
 
     /** `next`: the index of the next holder in `hosts`. */
-    async function move(next: number, meanwhile?: () => Promise<unknown>): Promise<void> {
+    async function move(next: number, hooks?: MoveHooks): Promise<void> {
       const [from, second, third] = hosts;
       hosts = next === 1 ? [second, from, third] : [third, second, from];
-      await floating.moves.move(from, hosts[0], meanwhile);
+      await floating.moves.move(from, hosts[0], hooks);
     }
 
     async function failOver(): Promise<void> {

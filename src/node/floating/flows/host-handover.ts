@@ -133,7 +133,7 @@ export class HostHandover implements FlowHandover {
         await move(here, flows);
         return EMPTY_ANSWER;
       case "end":
-        this.#oldHolder.end(handover.address, ticket);
+        await this.#oldHolder.end(here, ticket);
         return EMPTY_ANSWER;
       default:
         return unreachable(kind);

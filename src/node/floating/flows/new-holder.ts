@@ -11,9 +11,8 @@ import { nodesBehind, type Target, targetsOf } from "./lists.ts";
 import { type Answer, EMPTY_ANSWER, type MovingFlow, type Request } from "./messages.ts";
 import type { HandoverHere } from "./own-tasks.ts";
 import { NodeEntries } from "./replacements.ts";
-import { MOVE_S } from "./rules.ts";
+import { GUARD_TCP } from "./rules.ts";
 
-const GUARD_TCP = `tcp timeout ${MOVE_S}s`;
 /** After a death, datagrams wait this long at most for the lists. Then a flow without an entry is balanced again. */
 const GUARD_UDP = "udp timeout 2s";
 

@@ -12,6 +12,7 @@ import type { Mesh } from "../../../shared/mesh/mesh.ts";
 import { listOfHolder, targetsOf } from "./lists.ts";
 import type { Answer, MovingFlow } from "./messages.ts";
 import type { HandoverHere } from "./own-tasks.ts";
+import { GUARD_TCP } from "./rules.ts";
 
 /** The address is dropped after this time if the new holder has not asked for the last list. */
 const CLOSE_WAIT_MS = 3_000;
@@ -50,6 +51,8 @@ export class OldHolder {
   }
 
   async list(here: HandoverHere): Promise<Answer> {
+    // This node may announce the address after the new holder. It then gets packets of the new holder's connections.
+    await here.tables.assign(here.handover, "guarded", [GUARD_TCP]);
     const ticket = randomInt(2 ** 32);
     const begun: Begun = {
       ticket,
@@ -72,11 +75,11 @@ export class OldHolder {
     }
   }
 
-  end(address: string, ticket: number | undefined): void {
-    const { closed, ended } = this.#begunWith(address, ticket);
-    this.#begun.delete(address);
+  async end({ handover, tables }: HandoverHere, ticket: number | undefined): Promise<void> {
+    const { closed, ended } = this.#begunWith(handover.address, ticket);
+    this.#begun.delete(handover.address);
     closed.resolve();
-    ended.resolve();
+    await tables.clear(handover, "guarded").finally(ended.resolve);
   }
 
   async release(address: string, drop: () => Promise<void>): Promise<void> {

@@ -11,6 +11,8 @@ import { FLOWS_MAX } from "./messages.ts";
 
 /** A handover's rules end after this time. It includes the time of the user's program in a cloud. */
 export const MOVE_S = 120;
+/** The element of `guarded` for TCP. */
+export const GUARD_TCP = `tcp timeout ${MOVE_S}s`;
 /** Elements in one transaction. In a user namespace, a longer one would not fit into the socket's buffer. */
 const ELEMENTS_MAX = 1_000;
 
