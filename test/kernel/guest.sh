@@ -6,7 +6,7 @@ for word in $(cat /proc/cmdline); do
   weft.root=*) root=${word#*=} ;;
   weft.modules=*) modules=${word#*=} ;;
   weft.tools=*) tools=${word#*=} ;;
-  weft.files=*) files=${word#*=} ;;
+  weft.files=*) files=$(cat "${word#*=}") ;;
   weft.counting=*) counting=${word#*=} ;;
   esac
 done
@@ -30,14 +30,16 @@ export NODE_COMPILE_CACHE=/tmp/compiled GOGC=400 NODE_OPTIONS=--v8-pool-size=0
 cd "$root" || exit
 echo "The kernel is up: Linux $(uname -r), $(nft --version), $(ip -V)"
 failed=0
-for file in ${files//,/ }; do
+for file in $files; do
+  SECONDS=0
   if [[ $file != *.test.ts ]]; then
     node --disable-warning=ExperimentalWarning "$file" || failed=$((failed + 1))
-  elif timeout 3400 node --test "$file" >/tmp/output 2>&1; then
-    echo "passed  $file"
+  elif timeout 3400 node --max-semi-space-size=64 --test-reporter=spec "$file" >/tmp/output 2>&1; then
+    echo "passed  $file, $SECONDS s"
+    grep ﹣ /tmp/output # the skipped tests, with their reasons
   else
     failed=$((failed + 1))
-    echo "FAILED  $file"
+    echo "FAILED  $file, $SECONDS s"
     sed -n '/failing tests:/,$p' /tmp/output | grep -vE '^$|^test at |^✖ .*[^)]$|did not finish before its parent' | head -n 300
   fi
 done

@@ -57,13 +57,20 @@ make_initrd() {
 # Runs the test files on the kernel; fails when one of them does.
 run_on() {
   local package=$1 files=$2
-  local processor=(-accel "tcg,thread=multi" -smp 2)
-  [ -z "${COUNTING:-}" ] || processor=(-accel "tcg,thread=single,tb-size=1024" -icount "shift=0,sleep=off" -rtc clock=vm -smp 1)
+  # These settings avoid what the emulator is slow at: the byte-wise copies of newer processors, page table isolation,
+  # clearing each buffer, and translating a program again at a new address.
+  local processor=(-cpu Westmere) options="mitigations=off init_on_alloc=0 norandmaps no_timer_check tsc=reliable"
+  if [ -n "${COUNTING:-}" ]; then
+    processor=(-cpu "Haswell-noTSX,-pcid,-x2apic,-tsc-deadline,-invpcid" -icount "shift=0,sleep=off" -rtc clock=vm)
+    options=""
+  fi
+  # The kernel's command line is too short for all names.
+  echo "$files" >files.txt
   echo "Starting $package"
-  qemu-system-x86_64 -machine q35 "${processor[@]}" -m 6G -no-reboot \
-    -cpu Haswell-noTSX,-pcid,-x2apic,-tsc-deadline,-invpcid -display none -serial stdio -monitor none \
+  qemu-system-x86_64 -machine q35 -accel tcg,thread=single,tb-size=1024 -smp 1 "${processor[@]}" -m 6G \
+    -no-reboot -display none -serial stdio -monitor none \
     -kernel "$work/$package"/boot/vmlinuz-* -initrd initrd.gz \
-    -append "console=ttyS0 quiet panic=-1 weft.root=$root weft.modules=$work/$package weft.tools=$tools weft.files=${files// /,} weft.counting=${COUNTING:-}" \
+    -append "console=ttyS0 quiet panic=-1 $options weft.root=$root weft.modules=$work/$package weft.tools=$tools weft.files=$PWD/files.txt weft.counting=${COUNTING:-}" \
     -fsdev "local,id=files,path=/,security_model=none,readonly=on,multidevs=remap" \
     -device virtio-9p-pci,fsdev=files,mount_tag=files </dev/null | tee output.txt | sed -un '/The kernel is up/,/All is done/p'
   grep -q "All is done: 0 failed" output.txt
