@@ -1,6 +1,6 @@
 #!/bin/bash
 # Runs in the guest: mounts a system's file systems, runs the test files one after the other, and powers the guest off.
-set -u
+set -uo pipefail
 for word in $(cat /proc/cmdline); do
   case $word in
   weft.root=*) root=${word#*=} ;;
@@ -34,7 +34,8 @@ for file in $files; do
   SECONDS=0
   if [[ $file != *.test.ts ]]; then
     node --disable-warning=ExperimentalWarning "$file" || failed=$((failed + 1))
-  elif timeout 3400 node --max-semi-space-size=64 --test-reporter=spec "$file" >/tmp/output 2>&1; then
+  elif timeout 3400 node --max-semi-space-size=64 --test-reporter=spec --test-force-exit "$file" 2>&1 |
+    tee /tmp/output | sed -u 's/^/| /'; then
     echo "passed  $file, $SECONDS s"
     grep ﹣ /tmp/output # the skipped tests, with their reasons
   else

@@ -5,6 +5,7 @@
 # The guest sees this machine's files and cannot change them.
 # With COUNTING=1, a nanosecond in the guest is one instruction of its only processor, and idle time is skipped. So a
 # program's cost there does not depend on this machine's load.
+# The whole output of the tests is in .weft-lab/kernel/RELEASE/output.txt, while they run.
 # A file that is no test runs as a program, and its output is printed.
 set -euo pipefail
 here=$(dirname "$(readlink -f "$0")")
@@ -72,7 +73,7 @@ run_on() {
     -kernel "$work/$package"/boot/vmlinuz-* -initrd initrd.gz \
     -append "console=ttyS0 quiet panic=-1 $options weft.root=$root weft.modules=$work/$package weft.tools=$tools weft.files=$PWD/files.txt weft.counting=${COUNTING:-}" \
     -fsdev "local,id=files,path=/,security_model=none,readonly=on,multidevs=remap" \
-    -device virtio-9p-pci,fsdev=files,mount_tag=files </dev/null | tee output.txt | sed -un '/The kernel is up/,/All is done/p'
+    -device virtio-9p-pci,fsdev=files,mount_tag=files </dev/null | tee output.txt | sed -un '/^| /d; /The kernel is up/,/All is done/p'
   grep -q "All is done: 0 failed" output.txt
 }
 
