@@ -77,8 +77,10 @@ run_on() {
   grep -q "All is done: 0 failed" output.txt
 }
 
+# These files test other programs, which work alike on all kernels.
+others='/(acme-issuer|compiled-programs|gossip-serf|nginx|proxy-releases)\.test'
 # Tests of the kernel's own SCTP come after those with raw sockets, which work differently with its module.
-files="${*:-$(cd "$root" && echo test/netns/*.test.ts test/netns/slow/*.test.ts test/netns/extended/*.test.ts test/kernel/*.test.ts)}"
+files="${*:-$(cd "$root" && printf '%s\n' test/{netns,netns/slow,netns/extended,kernel}/*.test.ts | grep -vE "$others")}"
 failed=""
 for release in ${KERNELS:-bullseye bookworm trixie}; do
   package=$(cd "$work" && kernel_of "$release")
