@@ -6,6 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { followRequests } from "../../src/node/datapath/requests/task-programs.ts";
+import { noFastPath } from "../support/kernel-release.ts";
 import { offloadCommand } from "../support/link-offload.ts";
 import { whyNot } from "./datapath/lab.ts";
 import { ip } from "./datapath/linked-pair.ts";
@@ -79,7 +80,7 @@ const UNCHANGED: Readonly<Record<string, readonly Turn[]>> = {
   ),
 };
 
-describe("a draining task", { skip: whyNot() }, () => {
+describe("a draining task", { skip: whyNot() || noFastPath() }, () => {
   let task: ObservedTask;
   let kept: Talk;
 

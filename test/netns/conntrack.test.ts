@@ -43,14 +43,16 @@ add6("udp", "2001:db8:51::8", "fd12::aff:9", "SEEN_REPLY");
 add6("tcp", "2001:db8:51::9", "fd12::aff:9", "UNSET", ["--state", "SYN_SENT"]);
 add6("udp", "2001:db8:51::a", "2001:db8::1", "UNSET");
 add6("udp", "2001:db8:51::b", "fd12::aff:8", "SEEN_REPLY");
-const left = () => [...run("conntrack", "-L").matchAll(/src=(?:198\\.51\\.100\\.|2001:db8:51::)(\\w)/g)].map((m) => m[1]).sort().join("");
+// Debian 11's tool lists only one family at a time.
+const listed = () => ["ipv4", "ipv6"].map((family) => run("conntrack", "-L", "-f", family)).join("");
+const left = () => [...listed().matchAll(/src=(?:198\\.51\\.100\\.|2001:db8:51::)(\\w)/g)].map((m) => m[1]).sort().join("");
 const [flowsAWalk, lists, review] = process.argv.slice(1);
 const conntrack = await openConntrack(undefined, Number(flowsAWalk));
 if (review !== undefined) {
   const { ports, verdicts } = JSON.parse(review);
   const scope = ports === undefined ? "all" : { ports: new Set(ports) };
   await conntrack.reviewUDP(scope, ({ client }) => verdicts[client.address.at(-1)] ?? "keep");
-  const retired = run("conntrack", "-L").split("\\n").filter((line) => line.includes("zone-orig="));
+  const retired = listed().split("\\n").filter((line) => line.includes("zone-orig="));
   console.log(JSON.stringify([left(), retired.map((line) => /src=\\S*(\\w) /.exec(line)[1]).sort().join("")]));
   await conntrack.close();
   process.exit(0);

@@ -1,7 +1,9 @@
 /** Lifetime of connections, and the view of a client whose task ends. */
+
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { until } from "../../src/lab/until.ts";
+import { noFastPath } from "../support/kernel-release.ts";
 import { askOnce } from "./datapath/ask-once.ts";
 import { answerWithBytes, askForBytes, FRAGMENTS } from "./datapath/datagrams.ts";
 import { CLIENT, inNamespace, Lab, lan6, type Place, resetsSent, whyNot } from "./datapath/lab.ts";
@@ -210,7 +212,9 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
     ["udp", "the host", "127.0.0.1"],
     ["udp", "the host", lan6(H1)],
   ] as const) {
-    it(`needs one packet of ${asker} to ${address} over ${protocol} while the next task starts`, async () => {
+    it(`needs one packet of ${asker} to ${address} over ${protocol} while the next task starts`, {
+      skip: noFastPath(),
+    }, async () => {
       mesh.expect(ONCE);
       await mesh.apply();
       const host = lab.host("h1");
@@ -227,7 +231,9 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
     });
   }
 
-  it("is not repeated for a client that the host's firewall blocks", async () => {
+  it("is not repeated for a client that the host's firewall blocks", {
+    skip: noFastPath(),
+  }, async () => {
     const host = lab.host("h1");
     const rule = ["DOCKER-USER", "-s", CLIENT, "-j", "DROP"];
     mesh.expect(ONCE);

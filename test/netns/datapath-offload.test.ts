@@ -5,7 +5,7 @@ import { after, before, describe, it } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
 import { NODE } from "../../src/lab/node-command.ts";
 import { until } from "../../src/lab/until.ts";
-import { isLinuxSince } from "../support/kernel-release.ts";
+import { isLinuxSince, noFastPath } from "../support/kernel-release.ts";
 import { CLIENT, type Host, inNamespace, Lab, lan6, type Place, whyNot } from "./datapath/lab.ts";
 import { Mesh, TARGET_PORT } from "./datapath/mesh.ts";
 
@@ -40,14 +40,10 @@ function mostPackets(flows: string): number {
     ...Array.from(flows.matchAll(/packets=(\d+)/g), ([, packets]) => Number(packets)),
   );
 }
-/** The reason if the kernel is too old. All newer ones must accept the programs. */
-function noOffload(): string | false {
-  return !isLinuxSince(6, 1) && "needs Linux 6.1";
-}
 const AT_LINKS = join(import.meta.dirname, "datapath/offload-at-links.ts");
 const AT_H1 = "eth0 weft_client\nweft0 weft_out\nweft0 weft_tunnel\nwva1 weft_task";
 
-describe("an established connection", { skip: whyNot() || noOffload() }, () => {
+describe("an established connection", { skip: whyNot() || noFastPath() }, () => {
   let lab: Lab;
   let mesh: Mesh;
   let client: Place;

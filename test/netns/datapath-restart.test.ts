@@ -1,7 +1,9 @@
 /** A running mesh: restarts of the daemon, changes, damage, access limits and reset. */
+
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { until } from "../../src/lab/until.ts";
+import { NFT_FROM_STDIN } from "../support/nft-input.ts";
 import { CLIENT, inNamespace, Lab, type Place, whyNot } from "./datapath/lab.ts";
 import { Mesh } from "./datapath/mesh.ts";
 
@@ -178,7 +180,7 @@ describe("a running mesh", { skip: whyNot() }, () => {
       chain marks { type filter hook prerouting priority -160; iifname "wv*" meta mark set 0x80000401; }
       chain seen { type filter hook postrouting priority 200; oifname "weft0" meta mark & 0x8000ffff == 0x80000401 counter; }
     }`;
-    await inNamespace(host.namespace, ["nft", "-f", "-"], rules);
+    await inNamespace(host.namespace, NFT_FROM_STDIN, rules);
     const answer = await client.ask({ protocol: "tcp", address: H1, port: OTHER });
     const seen = await host.run("nft", "list", "chain", "inet", "other", "seen");
     await host.run("nft", "delete", "table", "inet", "other");
@@ -226,7 +228,7 @@ describe("a running mesh", { skip: whyNot() }, () => {
   it("passes a user's own chain before DNAT, and does not change it", async () => {
     const host = lab.host("h1");
     const chain = `table inet mine { chain published { type filter hook prerouting priority -120; ip saddr ${CLIENT} tcp dport ${OTHER} drop; }; }`;
-    await inNamespace(host.namespace, ["nft", "-f", "-"], chain);
+    await inNamespace(host.namespace, NFT_FROM_STDIN, chain);
     const ask = { protocol: "tcp", address: H1, port: OTHER } as const;
     assert.equal(await client.ask({ ...ask, deadlineMs: SILENT_MS }), "no answer");
     await mesh.apply();
@@ -276,7 +278,7 @@ describe("a running mesh", { skip: whyNot() }, () => {
     assert.deepEqual(await lab.host("h2").audit(), [`peers had the unexpected elements ${CLIENT}`]);
     // A member does not forward such packets under its own address either.
     const asH1 = `type nat hook postrouting priority srcnat; ip saddr ${CLIENT} masquerade`;
-    await lab.host("h1").run("nft", `table ip lent { chain out { ${asH1}; }; }`);
+    await lab.host("h1").run("nft", `table ip lent { chain outgoing { ${asH1}; }; }`);
     const forwarded = ["DOCKER-USER", "-s", CLIENT, "-j", "ACCEPT"];
     await lab.host("h1").run("iptables", "-I", ...forwarded);
     await inNamespace(client.namespace, ["ip", "route", "add", H2, "via", H1]);
@@ -322,7 +324,7 @@ describe("a running mesh", { skip: whyNot() }, () => {
     await client.call({ call: "open", name: "left", protocol: "tcp", address: H3, port: OTHER });
     mesh.absent.add("h3");
     await mesh.apply();
-    await inNamespace(host.namespace, ["nft", "-f", "-"], rules);
+    await inNamespace(host.namespace, NFT_FROM_STDIN, rules);
     await mesh.place("b2").call({ call: "closeServed" });
     await until(async () => /packets [1-9]/.test(await counted("sent")), {
       what: "the task's FIN",

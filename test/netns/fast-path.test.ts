@@ -8,7 +8,7 @@ import { type Random, randomBelow } from "../../src/base/random.ts";
 import { seededRandom } from "../../src/base/testing/seeded-random.ts";
 import { until } from "../../src/lab/until.ts";
 import { portKey } from "../../src/shared/mesh/mesh.ts";
-import { isLinuxSince } from "../support/kernel-release.ts";
+import { noFastPath } from "../support/kernel-release.ts";
 import { type Host, inNamespace, Lab, lan6, type Place, whyNot } from "./datapath/lab.ts";
 import { Mesh } from "./datapath/mesh.ts";
 import { type Client, FAR, makeClients, makeFarClient, takeArrivals } from "./fast-path/clients.ts";
@@ -66,7 +66,7 @@ interface Conversation extends Connection {
 /** Observations by the name of their connection or change. */
 type Outcome = Record<string, string>;
 
-const skip = whyNot() || (!isLinuxSince(6, 1) && "needs Linux 6.1");
+const skip = whyNot() || noFastPath();
 
 describe("flow offload", { skip }, () => {
   let lab: Lab;

@@ -13,7 +13,7 @@ import { loadOffload, Offload } from "../../src/node/datapath/offload/offload.ts
 import { FrameForwarder } from "../../src/node/datapath/overlay/frame-forwarder.ts";
 import { makeView } from "../../src/node/datapath/testing/datapath-views.ts";
 import type { REASONS } from "../../src/shared/mesh/offload-reasons.ts";
-import { isLinuxSince } from "../support/kernel-release.ts";
+import { noFastPath } from "../support/kernel-release.ts";
 import { whyNot } from "./datapath/lab.ts";
 import { frameOf, runProgram, type Segment } from "./fast-path/single-packets.ts";
 
@@ -92,7 +92,7 @@ const OTHER_STATES: Readonly<Record<string, Reason>> = {
   CLOSE: "closing",
 };
 
-const skip = whyNot() || (!isLinuxSince(6, 1) && "needs Linux 6.1");
+const skip = whyNot() || noFastPath();
 
 describe("a single packet", { skip }, () => {
   let offload: Offload;

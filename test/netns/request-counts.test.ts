@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { until } from "../../src/lab/until.ts";
 import { followRequests } from "../../src/node/datapath/requests/task-programs.ts";
+import { noFastPath } from "../support/kernel-release.ts";
 import { whyNot } from "./datapath/lab.ts";
 import {
   answers,
@@ -85,7 +86,7 @@ const CASES: Readonly<Record<string, readonly (Turn | string)[]>> = {
   "a response without a request": [asks(GET), answers(OK + OK), "unsure"],
 };
 
-describe("the record of a connection", { skip: whyNot() }, () => {
+describe("the record of a connection", { skip: whyNot() || noFastPath() }, () => {
   let task: ObservedTask;
   let earlier: Talk;
 

@@ -1,4 +1,5 @@
 /** Which connections of a container have a request in progress, as its kernel knows it. */
+
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { createInterface } from "node:readline";
@@ -8,6 +9,7 @@ import { until } from "../../src/lab/until.ts";
 import { hasRequest, isAnswered } from "../../src/node/agent/tasks/connection-use.ts";
 import { taskRequests } from "../../src/node/agent/tasks/task-requests.ts";
 import type { ConnectionState } from "../../src/node/datapath/requests/connection-state.ts";
+import { noFastPath } from "../support/kernel-release.ts";
 import { whyNot } from "./datapath/lab.ts";
 import { LinkedPair } from "./datapath/linked-pair.ts";
 
@@ -122,7 +124,7 @@ cases.forEach(({ talk }, index) => {
   socket.on("error", () => {}).on("close", () => console.log("closed " + index));
 });`;
 
-describe("a container's connection", { skip: whyNot() }, () => {
+describe("a container's connection", { skip: whyNot() || noFastPath() }, () => {
   const requests = taskRequests(createLogger({ level: "error" }));
   const closed = new Set<number>();
   let serving: ChildProcess;

@@ -8,3 +8,8 @@ export function isLinuxSince(major: number, minor: number): boolean {
     .map((part) => Number.parseInt(part, 10));
   return ownMajor > major || (ownMajor === major && ownMinor >= minor);
 }
+
+/** The reason why this kernel cannot run Weft's eBPF programs, or false. */
+export function noFastPath(): string | false {
+  return !isLinuxSince(6, 1) && "needs Linux 6.1";
+}

@@ -1,4 +1,5 @@
 /** Puts a host into a private network, behind a router that has the host's address on the LAN and translates it. */
+import { NFT_FROM_STDIN } from "../../support/nft-input.ts";
 import { type Host, inNamespace, type Lab } from "./lab.ts";
 
 /** The same at every site. */
@@ -23,10 +24,10 @@ export async function moveBehindNAT(lab: Lab, host: Host, mtu = 1500): Promise<v
   ]);
   await inNamespace(router, ["sysctl", "-qw", "net.ipv4.ip_forward=1"]);
   const rules = `table ip site {
-    chain in { type nat hook prerouting priority -100; iifname eth0 dnat to ${PRIVATE_ADDRESS}; }
-    chain out { type nat hook postrouting priority 100; oifname eth0 snat to ${host.address}; }
+    chain incoming { type nat hook prerouting priority -100; iifname eth0 dnat to ${PRIVATE_ADDRESS}; }
+    chain outgoing { type nat hook postrouting priority 100; oifname eth0 snat to ${host.address}; }
   }`;
-  await inNamespace(router, ["nft", "-f", "-"], rules);
+  await inNamespace(router, NFT_FROM_STDIN, rules);
 }
 
 async function batch(namespace: string, lines: readonly string[]): Promise<void> {

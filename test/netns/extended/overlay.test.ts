@@ -8,7 +8,7 @@ import { existsSync } from "node:fs";
 import { after, before, describe, it } from "node:test";
 import { until } from "../../../src/lab/until.ts";
 import { bridgeName, macOf, tunnelName } from "../../../src/shared/mesh/overlay-links.ts";
-import { isLinuxSince } from "../../support/kernel-release.ts";
+import { isLinuxSince, noFastPath } from "../../support/kernel-release.ts";
 import type { Ask } from "../datapath/agent.ts";
 import { askOnce } from "../datapath/ask-once.ts";
 import {
@@ -208,7 +208,9 @@ describe("overlay networks", { skip: whyNot() }, () => {
     assert.equal(await pings(stranger, "10.0.1.11"), false);
   });
 
-  it("packets between known addresses skip the bridge's hooks, on one host and between hosts", async () => {
+  it("packets between known addresses skip the bridge's hooks, on one host and between hosts", {
+    skip: noFastPath(),
+  }, async () => {
     const before = await bridged(host("h1"));
     for (const protocol of ["tcp", "udp"] as const) {
       assert.equal(await ask("a1", "10.0.1.12", { protocol }), "b1 10.0.1.11");
@@ -222,7 +224,9 @@ describe("overlay networks", { skip: whyNot() }, () => {
     await host("h1").audit();
   });
 
-  it("the bridge handles frames with a foreign source address", async () => {
+  it("the bridge handles frames with a foreign source address", {
+    skip: noFastPath(),
+  }, async () => {
     const { namespace } = overlays.place("b1");
     const address = (mac: string) =>
       inNamespace(namespace, ["ip", "link", "set", "eth0", "address", mac]);
@@ -323,7 +327,9 @@ describe("overlay networks", { skip: whyNot() }, () => {
     }
   });
 
-  it("a virtual IP answers as soon as its starting endpoint serves", async () => {
+  it("a virtual IP answers as soon as its starting endpoint serves", {
+    skip: noFastPath(),
+  }, async () => {
     overlays.expect(ONE, "10.0.1.6");
     await overlays.apply();
     const before = await connectionsBegun(overlays.place("b1"));
@@ -514,11 +520,13 @@ describe("overlay networks", { skip: whyNot() }, () => {
     const before = await bridged(host("h2"));
     assert.equal(await ask("a1", "10.0.1.17"), "i2 10.0.1.11");
     assert.equal(await ask("e2", "10.0.1.17"), "i2 10.0.1.15");
-    assert.equal(await bridged(host("h2")), before);
+    await assertFastSince(host("h2"), before);
   });
 
   for (const [what, damage] of DAMAGES) {
-    it(`the datapath repairs ${what}`, async () => {
+    it(`the datapath repairs ${what}`, {
+      skip: damage.startsWith(DETACH) && noFastPath(),
+    }, async () => {
       await overlays.apply();
       await host("h1").run(...damage.split(" "));
       const said = await host("h1").audit();
@@ -527,7 +535,7 @@ describe("overlay networks", { skip: whyNot() }, () => {
       const before = await bridged(host("h1"));
       assert.equal(await ask("a1", "10.0.1.12"), "b1 10.0.1.11");
       assert.equal(await ask("a1", "10.0.1.13"), "c2 10.0.1.11");
-      assert.equal(await bridged(host("h1")), before, "all of them by the fast path");
+      await assertFastSince(host("h1"), before);
       assert.ok(await pings(overlays.place("a1"), "fd00:1::13", ANSWERED_S));
     });
   }
@@ -594,6 +602,11 @@ async function pings(from: Place, address: string, seconds = 1): Promise<boolean
 async function bridged(host: Host): Promise<number> {
   const listed = await host.run("nft", "list", "table", "bridge", "bridged");
   return Number(/packets (\d+)/.exec(listed)?.[1]);
+}
+
+/** All packets since that count of `bridged` have taken the fast path, if the kernel has it. */
+async function assertFastSince(host: Host, before: number): Promise<void> {
+  assert.equal((await bridged(host)) === before, !noFastPath());
 }
 
 /** The number of tunnel packets that this host has sent. */

@@ -1,15 +1,18 @@
 /** Changes nftables in an empty network namespace step by step, and prints the events of each step as JSON. */
+
 import { execFileSync } from "node:child_process";
 import type { NftEvent } from "../../../src/kernel/nft/decode-events.ts";
 import { watchNft } from "../../../src/kernel/nft/nft-events.ts";
 import { NftSocket } from "../../../src/kernel/nft/nft-socket.ts";
 import { until } from "../../../src/lab/until.ts";
+import { NFT_FROM_STDIN } from "../../support/nft-input.ts";
 
 /** The events of this many elements with a long name of their set are more than the socket's buffer holds. */
 const FLOOD = 100_000;
 
 function nft(...lines: readonly string[]): void {
-  execFileSync("nft", ["-f", "-"], { input: `${lines.join("\n")}\n`, stdio: "pipe" });
+  const [program, ...args] = NFT_FROM_STDIN;
+  execFileSync(program, args, { input: `${lines.join("\n")}\n`, stdio: "pipe" });
 }
 
 const socket = new NftSocket();

@@ -1,7 +1,9 @@
 /** A host whose Engine uses nftables. It has no DOCKER-USER chain, and the Engine does not control forwarding. */
+
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { runTool } from "../../../src/kernel/system/run.ts";
+import { NFT_FROM_STDIN } from "../../support/nft-input.ts";
 import { CLIENT, type Host, inNamespace, Lab, lan6, type Place, whyNot } from "../datapath/lab.ts";
 import { Mesh } from "../datapath/mesh.ts";
 
@@ -65,7 +67,7 @@ describe("beside an Engine that uses nftables", { skip: whyNot() }, () => {
     container = await lab.place("shop");
     office = await lab.place("office");
     await host.run("nft", "flush", "ruleset");
-    await inNamespace(host.namespace, ["nft", "-f", "-"], ENGINE_RULES);
+    await inNamespace(host.namespace, NFT_FROM_STDIN, ENGINE_RULES);
     await host.run("sysctl", "-qw", "net.ipv4.ip_forward=0", "net.ipv6.conf.all.forwarding=0");
     const own = `netns ${host.namespace}`;
     await ip([

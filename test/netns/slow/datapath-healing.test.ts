@@ -1,10 +1,12 @@
 /** The datapath repairs rare kinds of damage too, and its watch costs little. */
+
 import assert from "node:assert/strict";
 import { existsSync, readFileSync } from "node:fs";
 import { after, before, describe, it } from "node:test";
 import { until } from "../../../src/lab/until.ts";
 import { makeEndpoint, makeService } from "../../../src/node/datapath/testing/datapath-views.ts";
 import { ipv6Of } from "../../../src/shared/mesh/ipv6.ts";
+import { NFT_FROM_STDIN } from "../../support/nft-input.ts";
 import {
   B2,
   H1,
@@ -199,7 +201,7 @@ describe("a damaged mesh", { skip: whyNot() }, () => {
   });
 
   it("is not audited for another program's block list, and repairs a reload with one", async () => {
-    const load = (text: string) => inNamespace(host.namespace, ["nft", "-f", "-"], text);
+    const load = (text: string) => inNamespace(host.namespace, NFT_FROM_STDIN, text);
     assert.equal(await host.auditsOf(() => load(BLOCK_LIST)), 0);
     await load(`flush set ip blocks banned\ndelete table inet weft\n${BLOCK_LIST}`);
     await untilSound();
@@ -212,7 +214,7 @@ describe("a damaged mesh", { skip: whyNot() }, () => {
     // Repeats the changes that an Engine makes for a container: links, bridge ports, addresses and rules.
     for (let round = 0; round < STORM_ROUNDS; round++) {
       await inNamespace(host.namespace, ["ip", "-batch", "-"], STORM_LINKS);
-      await inNamespace(host.namespace, ["nft", "-f", "-"], STORM_RULES);
+      await inNamespace(host.namespace, NFT_FROM_STDIN, STORM_RULES);
     }
     const seconds = (performance.now() - startedAt) / 1000;
     const share = (cpuSecondsOf(host.daemonPid) - cpuBefore) / seconds;

@@ -7,6 +7,7 @@ import { after, before, describe, it } from "node:test";
 import { until } from "../../../src/lab/until.ts";
 import type { MeshView } from "../../../src/node/datapath/desired/mesh-view.ts";
 import type { MeshNode } from "../../../src/shared/mesh/mesh.ts";
+import { noFastPath } from "../../support/kernel-release.ts";
 import { CLIENT, type Host, inNamespace, Lab, lan6, type Place, whyNot } from "../datapath/lab.ts";
 import { Mesh } from "../datapath/mesh.ts";
 import { Overlays } from "../datapath/overlays.ts";
@@ -80,7 +81,12 @@ describe("hosts behind NAT", { skip: whyNot() }, () => {
   it("connect the containers of an overlay network", async () => {
     const ask = { protocol: "tcp", address: "10.0.1.13", port: 80 } as const;
     assert.equal(await overlays.place("x2").call({ call: "echo", ...ask, bytes: BYTES }), BYTES);
-    const longest = { ...ask, protocol: "udp", bytes: 1422 } as const;
+  });
+
+  it("carry a datagram that is too long for the other site's container", {
+    skip: noFastPath(),
+  }, async () => {
+    const longest = { protocol: "udp", address: "10.0.1.13", port: 80, bytes: 1422 } as const;
     assert.equal(await overlays.place("x2").ask(longest), "y3 10.0.1.12");
   });
 

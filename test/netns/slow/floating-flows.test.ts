@@ -4,6 +4,7 @@ import { after, afterEach, before, describe, it } from "node:test";
 import type { FlowReport } from "../../support/kept/client.ts";
 import { FLOW_KINDS, type FlowKind } from "../../support/kept/flows.ts";
 import { broken, flowsTo, type KeptClients } from "../../support/kept/kept-clients.ts";
+import { noFastPath } from "../../support/kernel-release.ts";
 import { type Host, whyNot } from "../datapath/lab.ts";
 import { FloatingLab, PORT } from "../floating/floating-lab.ts";
 import { FLOATING, type MoveHooks } from "../floating/moves.ts";
@@ -16,7 +17,7 @@ const TASK_OF = { h1: "a1", h2: "b1", h3: "c1" } as const;
 
 for (const hook of ["newest", "none"] as const) {
   describe(`a floating address ${hook === "none" ? "without" : "with"} flow offload`, {
-    skip: whyNot(),
+    skip: whyNot() || (hook !== "none" && noFastPath()),
   }, () => {
     let floating: FloatingLab;
     let clients: KeptClients;

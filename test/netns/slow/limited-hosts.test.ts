@@ -88,7 +88,8 @@ describe("libnftables", { skip: whyNot() }, () => {
   const program = [process.execPath, join(import.meta.dirname, "../kernel/use-nftables.ts")];
 
   it("changes several namespaces from a process with more than 1,024 files", async () => {
-    assert.match(await runOk(["unshare", "--net", ...program]), /^1\.\d/);
+    const version = /v(\S+)/.exec(await runOk(["nft", "--version"]))?.[1];
+    assert.equal(await runOk(["unshare", "--net", ...program]), `${version}\n`);
   });
 
   it("does so in version 0.9.8", async () => {
