@@ -31,10 +31,12 @@ export async function gaugesOf(host: Host): Promise<readonly Gauge[]> {
 async function ofWeft(host: Host, program: string): Promise<readonly Gauge[]> {
   const heap = (await get(host.path(`/run/heap-${program}.sock`), "/")) as {
     pid: number;
-    bytes: number;
+    data: number;
+    code: number;
   };
   return [
-    bytes(`${program}: heap`, [heap.bytes]),
+    bytes(`${program}: heap, data`, [heap.data]),
+    bytes(`${program}: heap, code`, [heap.code]),
     ...(await ofProcesses(host, program, [`${heap.pid}`])),
   ];
 }
