@@ -42,6 +42,7 @@ export class Judge {
     happen();
     if (name === "prune") this.#rows.notePrune(snapshot);
     const after = cluster.service(snapshot);
+    if (before.id !== after.id) this.#gaps.clear();
     const isNew = before.id !== after.id || deployed(before) !== deployed(after);
     const isFirst = isNew && !snapshot.tasksOfService(after.id).some(isWanted);
     const isStopped = this.#replicas(snapshot) === 0;
