@@ -57,7 +57,11 @@ const START = `if ${IS_DAEMON_STALE} || ! systemctl -q is-active weft; then
   systemctl daemon-reload
   systemctl -q enable --now weft-keeper
   systemctl -q enable weft
-  timeout 300 systemctl restart weft || { journalctl -q -n 10 -u weft >&2; exit 1; }
+  timeout 300 systemctl restart weft || {
+    [ $? != 124 ] || echo "the daemon did not start within 5 minutes. 'systemctl list-jobs' shows what it waits for" >&2
+    journalctl -q -n 10 -u weft >&2
+    exit 1
+  }
 fi`;
 
 export function remoteHost(ssh: Ssh): RemoteHost {
