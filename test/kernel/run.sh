@@ -58,8 +58,8 @@ make_initrd() {
 # Runs the test files on the kernel; fails when one of them does.
 run_on() {
   local package=$1 files=$2
-  # These settings avoid what the emulator is slow at: the byte-wise copies of newer processors, page table isolation,
-  # clearing each buffer, and translating a program again at a new address.
+  # These settings make the emulator faster. An old processor avoids byte-wise copies. The kernel isolates no page tables
+  # and clears no new buffers. Programs keep their addresses, so the emulator translates them only once.
   local processor=(-cpu Westmere) options="mitigations=off init_on_alloc=0 norandmaps no_timer_check tsc=reliable"
   if [ -n "${COUNTING:-}" ]; then
     processor=(-cpu "Haswell-noTSX,-pcid,-x2apic,-tsc-deadline,-invpcid" -icount "shift=0,sleep=off" -rtc clock=vm)
