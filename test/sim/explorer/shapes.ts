@@ -33,6 +33,7 @@ function service(mode: number | ServiceSpec["mode"], settings: Settings = {}): S
       updateConfig: { parallelism: 1, failureAction: "rollback", ...update },
       rollbackConfig: {
         parallelism: update?.parallelism ?? 1,
+        delay: update?.delay ?? 0,
         order: update?.order ?? "stop-first",
       },
     },
