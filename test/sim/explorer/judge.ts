@@ -21,6 +21,11 @@ export class Judge {
   readonly #completeRuns = new Set<string>();
   /** The slots that do not serve because Weft has stopped a healthy task on an open node. */
   readonly #gaps = new Set<string>();
+  /**
+   * The slots and images that served when a new version arrived, while another slot did not serve. That slot has its turn
+   * first, so a version that has not failed yet keeps its own.
+   */
+  readonly #spared = new Set<string>();
   /** The user has left the service no working version to keep, as by creating it with a bad one. */
   #hasNoGoodVersion = false;
 
@@ -44,6 +49,8 @@ export class Judge {
     const after = cluster.service(snapshot);
     if (before.id !== after.id) this.#gaps.clear();
     const isNew = before.id !== after.id || deployed(before) !== deployed(after);
+    if (isNew && serving.length < this.#replicas(snapshot))
+      for (const task of serving) this.#spared.add(slotAndImageOf(task));
     const isFirst = isNew && !snapshot.tasksOfService(after.id).some(isWanted);
     const isStopped = this.#replicas(snapshot) === 0;
     if (!works(deployed(after)) && (isFirst || isStopped)) this.#hasNoGoodVersion = true;
@@ -74,8 +81,13 @@ export class Judge {
     for (const node of snapshot.list("node")) if (!isOpen(node)) this.#gaps.delete(node.id);
     this.#never(this.#gaps.size > costOf(service), "more tasks are stopped than the update allows");
     if (this.#hasNoGoodVersion) return;
+    const isSpared = (task: Task) =>
+      imageOf(task.spec) !== deployed(service) && this.#spared.has(slotAndImageOf(task));
     const bad = live.filter(
-      ({ spec, nodeID = "" }) => isBad(imageOf(spec)) && isOpen(snapshot.get("node", nodeID)),
+      (task) =>
+        isBad(imageOf(task.spec)) &&
+        isOpen(snapshot.get("node", task.nodeID ?? "")) &&
+        !isSpared(task),
     );
     this.#never(
       new Set(bad.map(slotOf)).size > parallelismOf(service),
@@ -185,6 +197,7 @@ export class Judge {
 }
 
 const deployed = ({ spec }: Service) => imageOf(spec.taskTemplate);
+const slotAndImageOf = (task: Task) => `${slotOf(task)} ${imageOf(task.spec)}`;
 const works = (image: string) => !isBad(image) && image !== "unplaceable";
 const isCanary = (task: Task) => canaryPercentOf(task) !== undefined;
 const hasVolume = ({ spec }: Service) => spec.taskTemplate.containerSpec.mounts !== undefined;
