@@ -63,28 +63,33 @@ function stallDisk(life: Life): Operation {
   });
 }
 
-/** Limits the host's own control group, so that its programs wait for memory and none is killed. */
+/**
+ * Limits the host's control group, so that its programs wait for memory and none is killed. Version 1 of the control
+ * groups also lets system calls fail. The tasks stay outside its limit, because nginx may never accept again after that.
+ */
 async function withoutMemory(
   { cluster }: Life,
   host: Host,
   work: () => Promise<void>,
 ): Promise<void> {
   const { group, version } = memoryGroupOf(cluster.lab.id, host);
+  const programs = join(group, "programs");
+  const limited = version === 1 ? programs : group;
   const set = (file: string, value: string | number) =>
-    writeFileSync(join(group, file), `${value}`);
+    writeFileSync(join(limited, file), `${value}`);
   const { usage, limit, none } = MEMORY_FILES[version];
   // It waits for a signal, so that it takes no memory outside of the group.
   const hog = await host.spawn([process.execPath, "-e", HOG]);
   await until(() => hog.output().includes("ready"), { what: "the program that takes the memory" });
-  mkdirSync(join(group, "programs"), { recursive: true });
+  mkdirSync(programs, { recursive: true });
   for (const { pid } of processesOf(host)) {
     unlessEnded(() => {
       const isInGroup = readFileSync(`/proc/${pid}/cgroup`, "utf8").includes(CGROUP_PREFIX);
-      if (!isInGroup) set("programs/cgroup.procs", pid);
+      if (!isInGroup) writeFileSync(join(programs, "cgroup.procs"), `${pid}`);
     });
   }
   if (version === 1) set("memory.oom_control", 1);
-  set(limit, Number(readFileSync(join(group, usage), "utf8")) + FREE_BYTES);
+  set(limit, Number(readFileSync(join(limited, usage), "utf8")) + FREE_BYTES);
   try {
     hog.signal("SIGUSR2");
     await work();
