@@ -26,6 +26,10 @@ export class Judge {
    * first, so a version that has not failed yet keeps its own.
    */
   readonly #spared = new Set<string>();
+  /** The nodes that have died during their turn of a global service's bad version. The next node has had its turn. */
+  readonly #skippedNodes = new Set<string>();
+  /** The user has rolled the service back to this bad version. */
+  #chosenBadImage: string | undefined;
   /** The user has left the service no working version to keep, as by creating it with a bad one. */
   #hasNoGoodVersion = false;
 
@@ -43,6 +47,7 @@ export class Judge {
   record(snapshot: Snapshot, name: EventName, happen: () => void): void {
     const cluster = this.#cluster;
     const [before, serving] = [cluster.service(snapshot), cluster.serving(snapshot)];
+    const live = cluster.live(snapshot);
     if (name === "crash" && serving[0]) this.#crashedImages.add(imageOf(serving[0].spec));
     happen();
     if (name === "prune") this.#rows.notePrune(snapshot);
@@ -51,6 +56,14 @@ export class Judge {
     const isNew = before.id !== after.id || deployed(before) !== deployed(after);
     if (isNew && serving.length < this.#replicas(snapshot))
       for (const task of serving) this.#spared.add(slotAndImageOf(task));
+    for (const { slot, spec, nodeID = "" } of live)
+      if (
+        slot === undefined &&
+        isBad(imageOf(spec)) &&
+        snapshot.get("node", nodeID)?.status.state === "down"
+      )
+        this.#skippedNodes.add(nodeID);
+    if (name === "rollback" && isBad(deployed(after))) this.#chosenBadImage = deployed(after);
     const isFirst = isNew && !snapshot.tasksOfService(after.id).some(isWanted);
     const isStopped = this.#replicas(snapshot) === 0;
     if (!works(deployed(after)) && (isFirst || isStopped)) this.#hasNoGoodVersion = true;
@@ -81,16 +94,8 @@ export class Judge {
     for (const node of snapshot.list("node")) if (!isOpen(node)) this.#gaps.delete(node.id);
     this.#never(this.#gaps.size > costOf(service), "more tasks are stopped than the update allows");
     if (this.#hasNoGoodVersion) return;
-    const isSpared = (task: Task) =>
-      imageOf(task.spec) !== deployed(service) && this.#spared.has(slotAndImageOf(task));
-    const bad = live.filter(
-      (task) =>
-        isBad(imageOf(task.spec)) &&
-        isOpen(snapshot.get("node", task.nodeID ?? "")) &&
-        !isSpared(task),
-    );
     this.#never(
-      new Set(bad.map(slotOf)).size > parallelismOf(service),
+      this.#countBadSlots(snapshot, service, live) > parallelismOf(service),
       "a bad version has more slots than the parallelism",
     );
     this.#never(
@@ -98,6 +103,17 @@ export class Judge {
         live.some(({ spec }) => imageOf(spec) === deployed(service)),
       "a version spreads without its promotion",
     );
+  }
+
+  #countBadSlots(snapshot: Snapshot, service: Service, live: readonly Task[]): number {
+    const slots = new Set<string>();
+    for (const task of live) {
+      const [image, nodeID] = [imageOf(task.spec), task.nodeID ?? ""];
+      const isSpared = image !== deployed(service) && this.#spared.has(slotAndImageOf(task));
+      if (!isBad(image) || isSpared || this.#skippedNodes.has(nodeID)) continue;
+      if (isOpen(snapshot.get("node", nodeID))) slots.add(slotOf(task));
+    }
+    return slots.size;
   }
 
   #onStatus(old: Service, service: Service): void {
@@ -168,6 +184,10 @@ export class Judge {
     // `#onStatus` has checked that a crash caused the pause.
     const awaitsUser = canaryWaitOf(service) !== undefined || state.endsWith("paused");
     if (awaitsUser && this.#hasNoGoodVersion) return undefined;
+    // A canary repairs no slot before its promotion.
+    const stable = canaryWaitOf(service)?.stableSpec.taskTemplate;
+    const isStableBad = stable !== undefined && imageOf(stable) === this.#chosenBadImage;
+    if (isStableBad && images.length === replicas - costOf(service)) return undefined;
     if (images.length !== replicas) return `${images.length} of ${replicas} tasks serve`;
     if (awaitsUser) return undefined;
     if (!state.endsWith("completed")) return `a good version stays ${state}`;
