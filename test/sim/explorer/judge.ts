@@ -49,8 +49,9 @@ export class Judge {
     const [before, serving] = [cluster.service(snapshot), cluster.serving(snapshot)];
     const live = cluster.live(snapshot);
     if (name === "crash" && serving[0]) this.#crashedImages.add(imageOf(serving[0].spec));
+    this.#rows.noteListing(snapshot);
     happen();
-    if (name === "prune") this.#rows.notePrune(snapshot);
+    this.#rows.noteListing(snapshot);
     const after = cluster.service(snapshot);
     if (before.id !== after.id) this.#gaps.clear();
     const isNew = before.id !== after.id || deployed(before) !== deployed(after);

@@ -12,6 +12,8 @@ export class Rows {
   readonly #cluster: ExploredCluster;
   #acknowledged: number[] = [];
   #lastNodeID = "";
+  /** The time of the last event at which a node listed the volume. */
+  #listedAt = "";
 
   constructor(cluster: ExploredCluster) {
     this.#cluster = cluster;
@@ -35,9 +37,7 @@ export class Rows {
     if (isEmpty && last?.spec.availability === "active" && hosts.reboots.has(last.id))
       return "a database does not wait for a reboot";
     const warnings = this.#warnings();
-    // `weft volume ls` names the source of a move.
-    const isNamed = (id: string) =>
-      warnings.includes(id) || copyOn(store.view(), DATA.source, id)?.state === "stale";
+    const isNamed = (id: string) => warnings.includes(id) || this.#isLeftByMove(id);
     const isHidden = (row: number) => {
       const holders = this.#holdersOf(row);
       return holders.length > 0 && !holders.some(isNamed);
@@ -45,26 +45,38 @@ export class Rows {
     return lacking.some(isHidden) ? "no warning names the copy with the other rows" : undefined;
   }
 
-  /** Whether the database has to wait, because no open node has its rows. */
+  /** Whether the database has to wait, because no open node has its rows or may start a copy. */
   get areOutOfReach(): boolean {
+    const open = this.#cluster.store.view().list("node").filter(isOpen);
+    if (open.every(({ id }) => this.#isLeftByMove(id))) return true;
     const last = this.#acknowledged.at(-1);
     if (!this.#stays || last === undefined) return false;
-    const holders = this.#holdersOf(last);
+    const holders = this.#holdersOf(last).filter((id) => !this.#isLeftByMove(id));
     return (
       holders.length === 0 ||
       holders.some((id) => !isOpen(this.#cluster.store.view().get("node", id)))
     );
   }
 
-  /** A user who removes the service and its volume together wants a fresh start. */
-  notePrune(snapshot: Snapshot): void {
-    const { hosts, now } = this.#cluster;
-    if (hosts.volumes.size === 0 && this.#cluster.service(snapshot).createdAt === now)
+  /** If the managers learn together of the removal of the service and of its volume, the user wants a fresh start. */
+  noteListing(snapshot: Snapshot): void {
+    const { now } = this.#cluster;
+    const isListed = snapshot
+      .list("node")
+      .some(({ description }) => description?.localVolumes?.length);
+    if (isListed) this.#listedAt = now;
+    else if (this.#listedAt === now && this.#cluster.service(snapshot).createdAt === now)
       this.#acknowledged = [];
   }
 
   get #stays(): boolean {
     return this.#cluster.store.view().list("cluster")[0]?.volumePolicy === "stay";
+  }
+
+  /** `weft volume ls` names such a copy, and no task starts on it. */
+  #isLeftByMove(nodeID: string): boolean {
+    const state = copyOn(this.#cluster.store.view(), DATA.source, nodeID)?.state;
+    return state === "stale" || state === "partial";
   }
 
   #holdersOf(row: number): readonly string[] {
