@@ -5,7 +5,7 @@ import type { Node, Task, VolumeClaim } from "../../shared/cluster/objects.ts";
 import { sameValue } from "../../shared/cluster/same-value.ts";
 import { hasVolume, mountedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store/store.ts";
-import { freezeOf, isCopier, markAgainst } from "./move-marks.ts";
+import { freezeOf, isCopier, markAgainst, volumeMoves } from "./move-marks.ts";
 import { claimsOn, serviceOf } from "./volume-claims.ts";
 import { staysWithVolumes } from "./volume-policy.ts";
 
@@ -36,6 +36,9 @@ export function withRequiredVolumes(snapshot: Snapshot, task: Task, node: Node):
 
 /** The Engine creates a missing volume for any container. A service that stays would take that for its data. */
 function requiredVolumesOn(snapshot: Snapshot, task: Task, node: Node): readonly string[] {
+  // A move would send the empty volume, and overwrite an old copy with it.
+  const isSender = volumeMoves(snapshot).some(({ parts }) => parts.sender === task.serviceID);
+  if (isSender) return mountedVolumesOf(task);
   if (node.volumeClaims === undefined || isCopier(snapshot, task)) return [];
   const stays = (claim: VolumeClaim) => {
     const labels = serviceOf(snapshot, claim)?.spec.labels;

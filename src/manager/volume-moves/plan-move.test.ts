@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { NodeDescription, NodeRole, TaskSpec } from "../../shared/cluster/objects.ts";
+import { withRequiredVolumes } from "../local-volumes/closed-copies.ts";
 import type { SimulatedCluster } from "../orchestrator/testing/simulated-cluster.ts";
 import {
   DATA,
@@ -11,7 +12,7 @@ import {
   remove,
   scale,
 } from "../orchestrator/testing/volume-clusters.ts";
-import { findService } from "../store/queries/finders.ts";
+import { findNode, findService } from "../store/queries/finders.ts";
 import { beginMove } from "./move-writes.ts";
 import { type MoveRequest, planMove, routeProblems } from "./plan-move.ts";
 
@@ -106,6 +107,21 @@ test("the volume of a global service stays", async () => {
   await using cluster = await movable();
   await deploy(cluster, "agent", { mode: { global: {} } }, [READ_ONLY]);
   assert.throws(() => plan(cluster), /the global service agent needs the volume/);
+});
+
+test("a move ends if its volume vanishes, and its sender creates no empty one", async () => {
+  await using cluster = await movable();
+  const route = planMove(cluster.store.view(), { volume: "data", to: "n2" });
+  await deploy(cluster, "sender", {}, [READ_ONLY]);
+  const sender = findService(cluster.store.view(), "sender").id;
+  const parts = { sender, receiver: "", fetchers: [], secrets: [], network: "" };
+  await cluster.store.update((tx) => beginMove(tx, { id: "move", ...route, parts }));
+  await listVolumes(cluster, { n1: ["log"] });
+  const snapshot = cluster.store.view();
+  assert.deepEqual([...routeProblems(snapshot, route)], ["volume data is missing on n1"]);
+  const task = snapshot.tasksOfService(sender)[0] ?? assert.fail();
+  const { requiredVolumes } = withRequiredVolumes(snapshot, task, findNode(snapshot, "n1"));
+  assert.deepEqual(requiredVolumes, ["data"]);
 });
 
 test("a move's own sender is no user of the volume, also before it has a task", async () => {
