@@ -29,7 +29,7 @@ export interface LabTask {
 
 /** A test changes it and calls `apply`. */
 export class Mesh {
-  readonly #lab: Lab;
+  readonly lab: Lab;
   readonly #tasks: readonly LabTask[];
   readonly places = new Map<string, Place>();
   readonly services = new Map<number, MeshService>();
@@ -45,14 +45,14 @@ export class Mesh {
   #revision = 0;
 
   constructor(lab: Lab, tasks: readonly LabTask[]) {
-    this.#lab = lab;
+    this.lab = lab;
     this.#tasks = tasks;
   }
 
   async startTasks(): Promise<void> {
     for (const task of this.#tasks) {
-      const host = this.#lab.host(task.host);
-      const place = await this.#lab.task(host, task.name, task.address, linkOf(task), task.mtu);
+      const host = this.lab.host(task.host);
+      const place = await this.lab.task(host, task.name, task.address, linkOf(task), task.mtu);
       this.places.set(task.name, place);
     }
   }
@@ -134,7 +134,7 @@ export class Mesh {
     const hostPorts = this.hostPorts.get(host.name) ?? [];
     const ports = [...services.flatMap((service) => service.ports), ...hostPorts];
     const local = this.#tasks.filter((task) => task.host === host.name);
-    const others = this.#lab.hosts.filter((other) => other !== host);
+    const others = this.lab.hosts.filter((other) => other !== host);
     const peers = others.filter((other) => !this.absent.has(other.name));
     return {
       revision: this.#revision,
@@ -163,13 +163,13 @@ export class Mesh {
   async tunnelOver(underlay: "IPv4" | "IPv6"): Promise<void> {
     if (underlay === this.#underlay) return;
     this.#underlay = underlay;
-    await Promise.all(this.#lab.hosts.map((host) => host.run("ip", "link", "delete", "weft0")));
+    await Promise.all(this.lab.hosts.map((host) => host.run("ip", "link", "delete", "weft0")));
     await this.apply();
   }
 
   async apply(): Promise<number[]> {
     this.#revision++;
-    const reports = this.#lab.hosts.map((host) => host.apply(this.view(host)));
+    const reports = this.lab.hosts.map((host) => host.apply(this.view(host)));
     return (await Promise.all(reports)).map((report) => report.changes);
   }
 
@@ -181,7 +181,7 @@ export class Mesh {
   #endpoint(spec: string): MeshEndpoint {
     const [name = "", state] = spec.split(":");
     const { address, host } = this.#task(name);
-    const nodeIndex = this.#lab.host(host).node.index;
+    const nodeIndex = this.lab.host(host).node.index;
     return {
       taskID: name,
       address,

@@ -23,10 +23,17 @@ export class FloatingLab implements AsyncDisposable {
   readonly lab: Lab;
   readonly clients: KeptClients;
   readonly moves: Moves;
+  readonly #mesh: Mesh;
   readonly #started: AsyncDisposableStack;
 
-  private constructor(lab: Lab, moves: Moves, clients: KeptClients, started: AsyncDisposableStack) {
-    this.lab = lab;
+  private constructor(
+    mesh: Mesh,
+    moves: Moves,
+    clients: KeptClients,
+    started: AsyncDisposableStack,
+  ) {
+    this.lab = mesh.lab;
+    this.#mesh = mesh;
     this.clients = clients;
     this.moves = moves;
     this.#started = started;
@@ -49,11 +56,21 @@ export class FloatingLab implements AsyncDisposable {
     await publish(mesh);
     const moves = await Moves.begin(lab, mesh, namespace);
     const clients = await KeptClients.at(join(directory, "clients"));
-    return new FloatingLab(lab, moves, clients, started.move());
+    return new FloatingLab(mesh, moves, clients, started.move());
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#started.disposeAsync();
+  }
+
+  /** Takes the task out of the mesh while `work` runs. */
+  async without<Result>(task: string, work: () => Promise<Result>): Promise<Result> {
+    await publish(this.#mesh, task);
+    try {
+      return await work();
+    } finally {
+      await publish(this.#mesh);
+    }
   }
 
   /** Starts a server on the host itself, with the host's name. */
@@ -62,10 +79,10 @@ export class FloatingLab implements AsyncDisposable {
   }
 }
 
-async function publish(mesh: Mesh): Promise<void> {
+async function publish(mesh: Mesh, absent?: string): Promise<void> {
   mesh.publish(
     PORT,
-    TASKS.map(({ name }) => name),
+    TASKS.map(({ name }) => name).filter((name) => name !== absent),
   );
   const ipv6Ports = [`tcp/${TARGET_PORT}`, `udp/${TARGET_PORT}`];
   for (const [port, service] of mesh.services) {

@@ -140,6 +140,27 @@ for (const hook of ["newest", "none"] as const) {
       assert.deepEqual(new Set(outcomes).difference(new Set(["alive"])), new Set(["changed"]));
     });
 
+    it("resets the TCP connections at a dead holder's own address when it returns", async () => {
+      const [from, to, third] = hosts;
+      await clients.open(flowsTo([from.node.underlayAddress], PORT, 30, ["idle"]));
+      hosts = [to, third, from];
+      await floating.moves.failOver(from, to);
+      await floating.moves.reconnect(from);
+      const outcomes = (await clients.check([TASK_OF[from.name]])).map(({ outcome }) => outcome);
+      assert.deepEqual(new Set(outcomes), new Set(["reset"]));
+    });
+
+    it("resets the clients of an ended task at the old holder's own address after a move", async () => {
+      await openToAllTasks();
+      await move(1);
+      await clients.close();
+      const [, from] = hosts;
+      await clients.open(flowsTo([from.node.underlayAddress], PORT, 60, ["idle"]));
+      const others = hosts.filter((host) => host !== from).map(({ name }) => TASK_OF[name]);
+      const reports = await floating.without(TASK_OF[from.name], () => clients.check(others));
+      assert.deepEqual(new Set(reports.map(({ outcome }) => outcome)), new Set(["reset"]));
+    });
+
     it("keeps the rules of another node's handover when a slower node gives its own up", async () => {
       await openToAllTasks();
       const [from, , slow] = hosts;

@@ -68,13 +68,10 @@ describe("the tables for a floating address's connections", { skip: whyNot() }, 
   it("are accepted by nftables 0.9.8", async () => {
     const transactions = ["192.0.2.1", "2001:db8::1"].flatMap((address) => {
       const end = { address, port: 80 };
-      const tuples = { client: end, server: end, target: end, replyTo: end };
       return [
         rules.handoverTable(address),
         rules.assignment(address, "guarded", ["udp timeout 2s"]),
-        ...rules.flowAdditions(address, [
-          { ...tuples, id: 1, isStrict: true, zone: 0, protocol: "tcp", phase: "established" },
-        ]),
+        ...rules.flowAdditions(address, "flows", [{ protocol: "tcp", source: end, target: end }]),
       ];
     });
     const script = 'for each; do nft "$each"; done; nft list tables';

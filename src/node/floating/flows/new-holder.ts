@@ -74,8 +74,10 @@ export class NewHolder {
       mesh.nodes.map(async (node) => {
         const flows = this.#inserted.get(node.index);
         if (flows === undefined) return;
-        const request = { kind: "move", handover: back, flows, ticket: undefined } as const;
-        await this.#attempt(() => this.#components.ask(node, request), { node: node.nodeID });
+        for (const kind of ["prepare", "move"] as const) {
+          const request = { kind, handover: back, flows, ticket: undefined };
+          await this.#attempt(() => this.#components.ask(node, request), { node: node.nodeID });
+        }
       }),
     );
   }

@@ -57,7 +57,9 @@ async function prepareWith(
   await relaxEntries(present);
   await replaceEntries(entries.clearing(flows));
   await tables.assign(handover, "senders", macsOf(here, [handover.from, handover.to]));
-  await tables.addFlows(handover, present);
+  const asSeen = present.map((entry) => ({ ...entry, source: entry.replyTo }));
+  await tables.addFlows(handover, "flows", asSeen);
+  await tables.addFlows(handover, "renamed", entries.renamed(flows));
 }
 
 function macsOf({ mesh }: HandoverHere, indexes: readonly number[]): string[] {

@@ -3,11 +3,10 @@
  * table that a killed daemon leaves behind becomes harmless. Pure.
  */
 import { addressOfBytes, isOfIPv6 } from "../../../base/net/ip-address.ts";
-import type { Entry } from "../../../kernel/conntrack/entries.ts";
 import { addressTypeOf, type Family } from "../../../kernel/nft/family.ts";
 import { bytesOf } from "../../../kernel/packets/raw-packet.ts";
 import { LINK, TASK_LINKS } from "../../../shared/mesh/kernel-names.ts";
-import { FLOWS_MAX } from "./messages.ts";
+import { FLOWS_MAX, type MovingFlow } from "./messages.ts";
 
 /** A handover's rules end after this time. It includes the time of the user's program in a cloud. */
 export const MOVE_S = 120;
@@ -41,6 +40,8 @@ export function deletion(table: string): string {
  * A flow's packets may arrive before or after its entry. Conntrack would take them for a new flow, which ends in a reset.
  *
  * - `flows`: moving flows as this node's tasks see them. Their requests skip conntrack, so they may come from either holder.
+ *   A task's reset ends that, so the next reset returns through the node that the client really uses.
+ * - `renamed`: moving flows as the holders send them, if their tasks see another port. They wait for their entry.
  * - `senders`: the MAC addresses of the holders in the tunnel.
  * - `dead`: the MAC address of a dead holder. The flows through that node's own IP address move too. If the node returns,
  *   its datagrams pass conntrack and begin new flows.
@@ -53,9 +54,11 @@ export function handoverTable(address: string): string {
   const end = `${addressTypeOf(ip)} . inet_service`;
   const request = `meta l4proto . ${ip} saddr . th sport . ${ip} daddr . th dport`;
   const reply = `meta l4proto . ${ip} daddr . th dport . ${ip} saddr . th sport`;
+  const ofFlows = `type inet_proto . ${end} . ${end}; flags dynamic,timeout; timeout ${MOVE_S}s; size ${2 * FLOWS_MAX};`;
   const fromHolder = `iifname "${LINK}" ether saddr @senders`;
   return `${deletion(table)}table ${table} {
-    set flows { type inet_proto . ${end} . ${end}; flags dynamic,timeout; timeout ${MOVE_S}s; size ${2 * FLOWS_MAX}; }
+    set flows { ${ofFlows} }
+    set renamed { ${ofFlows} }
     set senders { type ether_addr; flags timeout; timeout ${MOVE_S}s; }
     set dead { type ether_addr; flags timeout; timeout ${MOVE_S}s; }
     set guarded { type inet_proto; flags timeout; }
@@ -63,6 +66,7 @@ export function handoverTable(address: string): string {
     chain before_conntrack {
       type filter hook prerouting priority -310;
       iifname "${LINK}" ether saddr @dead meta l4proto udp accept
+      tcp flags & rst == rst iifname "${TASK_LINKS}" delete @flows { ${reply} }
       ${fromHolder} tcp flags & (syn | ack) == syn delete @flows { ${request} } accept
       ${fromHolder} ${request} @flows ether saddr set ${NO_NODE} notrack
     }
@@ -73,18 +77,21 @@ export function handoverTable(address: string): string {
       ${ip} daddr ${address} meta l4proto @closed fib daddr type local drop
       tcp flags & (syn | ack) == syn accept
       ${ip} daddr ${address} meta l4proto @guarded drop
-      ${fromHolder} meta l4proto tcp drop
+      ${fromHolder} ${request} @renamed drop
     }
   }`;
 }
 
-/** Transactions that add entries to `flows`. */
-export function flowAdditions(address: string, entries: readonly Entry[]): string[] {
-  const elements = entries.map(
-    ({ protocol, replyTo, target }) =>
-      `${protocol} . ${replyTo.address} . ${replyTo.port} . ${target.address} . ${target.port}`,
+export type FlowSet = "flows" | "renamed";
+export type FlowEnds = Pick<MovingFlow, "protocol" | "source" | "target">;
+
+/** Transactions that add flows to a set. */
+export function flowAdditions(address: string, set: FlowSet, flows: readonly FlowEnds[]): string[] {
+  const elements = flows.map(
+    ({ protocol, source, target }) =>
+      `${protocol} . ${source.address} . ${source.port} . ${target.address} . ${target.port}`,
   );
-  return additions(`${tableOf(address)} flows`, elements);
+  return additions(`${tableOf(address)} ${set}`, elements);
 }
 
 export type SmallSet = "senders" | "dead" | "guarded" | "closed";
