@@ -75,7 +75,7 @@ export class HostHandover implements FlowHandover {
     await this.#oldHolder.release(address, drop);
     const taken = this.#unplanned.get(address);
     this.#unplanned.delete(address);
-    if (taken !== undefined && taken.from === holder) await taken.undo(randomInt(2 ** 32));
+    if (taken !== undefined && taken.from === holder) await taken.undo();
   }
 
   async #takeOver(

@@ -65,19 +65,18 @@ export class NewHolder {
     this.#isReleased = true;
   }
 
-  /** The old holder was alive, and has kept the address and its entries. A handover with this ID returns the flows to its zone. */
-  async undo(id: number): Promise<void> {
+  /** The old holder was alive, and has kept the address and its entries. The flows return to its zone. */
+  async undo(): Promise<void> {
     const { handover, mesh } = this.#here;
-    const back = { ...handover, id, from: handover.to, to: handover.from };
+    // With the same ID, the nodes keep the rules for late packets.
+    const back = { ...handover, from: handover.to, to: handover.from };
     await Promise.all(this.#moves);
     await Promise.all(
       mesh.nodes.map(async (node) => {
         const flows = this.#inserted.get(node.index);
         if (flows === undefined) return;
-        for (const kind of ["prepare", "move"] as const) {
-          const request = { kind, handover: back, flows, ticket: undefined };
-          await this.#attempt(() => this.#components.ask(node, request), { node: node.nodeID });
-        }
+        const request = { kind: "move", handover: back, flows, ticket: undefined } as const;
+        await this.#attempt(() => this.#components.ask(node, request), { node: node.nodeID });
       }),
     );
   }

@@ -59,7 +59,8 @@ async function prepareWith(
   await tables.assign(handover, "senders", macsOf(here, [handover.from, handover.to]));
   const asSeen = present.map((entry) => ({ ...entry, source: entry.replyTo }));
   await tables.addFlows(handover, "flows", asSeen);
-  await tables.addFlows(handover, "renamed", entries.renamed(flows));
+  const connections = flows.filter(({ protocol }) => protocol === "tcp");
+  await tables.addFlows(handover, "sent", connections);
 }
 
 function macsOf({ mesh }: HandoverHere, indexes: readonly number[]): string[] {

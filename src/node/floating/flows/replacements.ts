@@ -43,14 +43,6 @@ export class NodeEntries {
     return entry !== undefined && isSame(entry.target, flow.target) ? entry : undefined;
   }
 
-  /** The TCP connections whose task sees another port than a holder sends. */
-  renamed(flows: readonly MovingFlow[]): MovingFlow[] {
-    return flows.filter((flow) => {
-      const entry = this.before(flow);
-      return entry?.protocol === "tcp" && !isSame(entry.replyTo, flow.source);
-    });
-  }
-
   /** Deletes ended connections that would take the packets which the new holder sends to this node's tasks. */
   clearing(flows: readonly MovingFlow[]): Replacement[] {
     return flows.flatMap((flow) => {

@@ -40,13 +40,15 @@ export function deletion(table: string): string {
  * A flow's packets may arrive before or after its entry. Conntrack would take them for a new flow, which ends in a reset.
  *
  * - `flows`: moving flows as this node's tasks see them. Their requests skip conntrack, so they may come from either holder.
- *   A task's reset ends that, so the next reset returns through the node that the client really uses.
- * - `renamed`: moving flows as the holders send them, if their tasks see another port. They wait for their entry.
+ * - `sent`: moving TCP connections as the holders send them. Their requests are dropped if conntrack has no entry.
  * - `senders`: the MAC addresses of the holders in the tunnel.
  * - `dead`: the MAC address of a dead holder. The flows through that node's own IP address move too. If the node returns,
  *   its datagrams pass conntrack and begin new flows.
  * - `guarded`: protocols whose unknown flows to the address are dropped. A SYN passes.
  * - `closed`: the same, and a SYN is dropped too. It ends with the address, because the host's containers are clients then.
+ *
+ * A task's reset removes its connection from the sets. The client's next packet is then tracked, and gets a reset by its
+ * own way. The clients of a dead holder's own address need that.
  */
 export function handoverTable(address: string): string {
   const ip = familyOf(address);
@@ -58,7 +60,7 @@ export function handoverTable(address: string): string {
   const fromHolder = `iifname "${LINK}" ether saddr @senders`;
   return `${deletion(table)}table ${table} {
     set flows { ${ofFlows} }
-    set renamed { ${ofFlows} }
+    set sent { ${ofFlows} }
     set senders { type ether_addr; flags timeout; timeout ${MOVE_S}s; }
     set dead { type ether_addr; flags timeout; timeout ${MOVE_S}s; }
     set guarded { type inet_proto; flags timeout; }
@@ -66,7 +68,7 @@ export function handoverTable(address: string): string {
     chain before_conntrack {
       type filter hook prerouting priority -310;
       iifname "${LINK}" ether saddr @dead meta l4proto udp accept
-      tcp flags & rst == rst iifname "${TASK_LINKS}" delete @flows { ${reply} }
+      tcp flags & rst == rst iifname "${TASK_LINKS}" delete @flows { ${reply} } delete @sent { ${reply} }
       ${fromHolder} tcp flags & (syn | ack) == syn delete @flows { ${request} } accept
       ${fromHolder} ${request} @flows ether saddr set ${NO_NODE} notrack
     }
@@ -77,12 +79,12 @@ export function handoverTable(address: string): string {
       ${ip} daddr ${address} meta l4proto @closed fib daddr type local drop
       tcp flags & (syn | ack) == syn accept
       ${ip} daddr ${address} meta l4proto @guarded drop
-      ${fromHolder} ${request} @renamed drop
+      ${fromHolder} ${request} @sent drop
     }
   }`;
 }
 
-export type FlowSet = "flows" | "renamed";
+export type FlowSet = "flows" | "sent";
 export type FlowEnds = Pick<MovingFlow, "protocol" | "source" | "target">;
 
 /** Transactions that add flows to a set. */
