@@ -36,7 +36,7 @@ export function withRequiredVolumes(snapshot: Snapshot, task: Task, node: Node):
 
 /** The Engine creates a missing volume for any container. A service that stays would take that for its data. */
 function requiredVolumesOn(snapshot: Snapshot, task: Task, node: Node): readonly string[] {
-  // A move would send the empty volume, and overwrite an old copy with it.
+  // If the Engine created the sender's volume, the move would overwrite an old copy with an empty one.
   const isSender = volumeMoves(snapshot).some(({ parts }) => parts.sender === task.serviceID);
   if (isSender) return mountedVolumesOf(task);
   if (node.volumeClaims === undefined || isCopier(snapshot, task)) return [];

@@ -65,7 +65,7 @@ function stallDisk(life: Life): Operation {
 
 /**
  * Limits the host's control group, so that its programs wait for memory and none is killed. Version 1 of the control
- * groups also lets system calls fail. The tasks stay outside its limit, because nginx may never accept again after that.
+ * groups also lets system calls fail. There the tasks have no limit, because nginx may stop accepting connections.
  */
 async function withoutMemory(
   { cluster }: Life,
