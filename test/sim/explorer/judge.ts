@@ -6,6 +6,7 @@ import type { Change, Snapshot } from "../../../src/manager/store/store.ts";
 import { isJob, type Service, type Task } from "../../../src/shared/cluster/objects.ts";
 import { canaryPercentOf, canaryWaitOf } from "../../../src/shared/cluster/services/canary.ts";
 import { isWanted } from "../../../src/shared/cluster/tasks/task-lifecycle.ts";
+import { BadSlots } from "./bad-slots.ts";
 import { type EventName, isOpen } from "./events.ts";
 import { type ExploredCluster, slotOf } from "./explored-cluster.ts";
 import { imageOf, isBad } from "./hosts.ts";
@@ -21,13 +22,7 @@ export class Judge {
   readonly #completeRuns = new Set<string>();
   /** The slots that do not serve because Weft has stopped a healthy task on an open node. */
   readonly #gaps = new Set<string>();
-  /**
-   * The slots and images that served when a new version arrived, while another slot did not serve. That slot has its turn
-   * first, so a version that has not failed yet keeps its own.
-   */
-  readonly #spared = new Set<string>();
-  /** The nodes that have died during their turn of a global service's bad version. The next node has had its turn. */
-  readonly #skippedNodes = new Set<string>();
+  readonly #badSlots: BadSlots;
   /** The user has rolled the service back to this bad version. */
   #chosenBadImage: string | undefined;
   /** The user has left the service no working version to keep, as by creating it with a bad one. */
@@ -35,6 +30,7 @@ export class Judge {
 
   constructor(cluster: ExploredCluster) {
     this.#cluster = cluster;
+    this.#badSlots = new BadSlots(cluster);
     this.#rows = new Rows(cluster);
     cluster.onSecond = () => {
       const fault = this.#rows.commit();
@@ -55,15 +51,8 @@ export class Judge {
     const after = cluster.service(snapshot);
     if (before.id !== after.id) this.#gaps.clear();
     const isNew = before.id !== after.id || deployed(before) !== deployed(after);
-    if (isNew && serving.length < this.#replicas(snapshot))
-      for (const task of serving) this.#spared.add(slotAndImageOf(task));
-    for (const { slot, spec, nodeID = "" } of live)
-      if (
-        slot === undefined &&
-        isBad(imageOf(spec)) &&
-        snapshot.get("node", nodeID)?.status.state === "down"
-      )
-        this.#skippedNodes.add(nodeID);
+    if (isNew && serving.length < this.#replicas(snapshot)) this.#badSlots.spare(serving);
+    this.#badSlots.noteDeaths(snapshot, live);
     if (name === "rollback" && isBad(deployed(after))) this.#chosenBadImage = deployed(after);
     const isFirst = isNew && !snapshot.tasksOfService(after.id).some(isWanted);
     const isStopped = this.#replicas(snapshot) === 0;
@@ -96,7 +85,7 @@ export class Judge {
     this.#never(this.#gaps.size > costOf(service), "more tasks are stopped than the update allows");
     if (this.#hasNoGoodVersion) return;
     this.#never(
-      this.#countBadSlots(snapshot, service, live) > parallelismOf(service),
+      this.#badSlots.count(snapshot, live) > parallelismOf(service),
       "a bad version has more slots than the parallelism",
     );
     this.#never(
@@ -106,20 +95,10 @@ export class Judge {
     );
   }
 
-  #countBadSlots(snapshot: Snapshot, service: Service, live: readonly Task[]): number {
-    const slots = new Set<string>();
-    for (const task of live) {
-      const [image, nodeID] = [imageOf(task.spec), task.nodeID ?? ""];
-      const isSpared = image !== deployed(service) && this.#spared.has(slotAndImageOf(task));
-      if (!isBad(image) || isSpared || this.#skippedNodes.has(nodeID)) continue;
-      if (isOpen(snapshot.get("node", nodeID))) slots.add(slotOf(task));
-    }
-    return slots.size;
-  }
-
   #onStatus(old: Service, service: Service): void {
     const { state, message = "" } = service.updateStatus ?? {};
     if (state === old.updateStatus?.state) return;
+    if (state === "completed") this.#chosenBadImage = undefined;
     const image = deployed(old);
     const hasRun = works(image) && this.#imagesThatRan.has(image);
     this.#never(
@@ -218,7 +197,6 @@ export class Judge {
 }
 
 const deployed = ({ spec }: Service) => imageOf(spec.taskTemplate);
-const slotAndImageOf = (task: Task) => `${slotOf(task)} ${imageOf(task.spec)}`;
 const works = (image: string) => !isBad(image) && image !== "unplaceable";
 const isCanary = (task: Task) => canaryPercentOf(task) !== undefined;
 const hasVolume = ({ spec }: Service) => spec.taskTemplate.containerSpec.mounts !== undefined;

@@ -45,13 +45,14 @@ export class Rows {
     return lacking.some(isHidden) ? "no warning names the copy with the other rows" : undefined;
   }
 
-  /** Whether the database has to wait, because no open node has its rows or may start a copy. */
+  /** Whether the database has to wait: no open node has its rows, or each has a stale or partial copy. */
   get areOutOfReach(): boolean {
     const open = this.#cluster.store.view().list("node").filter(isOpen);
     if (open.every(({ id }) => this.#isLeftByMove(id))) return true;
     const last = this.#acknowledged.at(-1);
     if (!this.#stays || last === undefined) return false;
-    const holders = this.#holdersOf(last).filter((id) => !this.#isLeftByMove(id));
+    const isDestroyed = !this.#cluster.hosts.volumes.has(this.#lastNodeID);
+    const holders = this.#holdersOf(last).filter((id) => !(isDestroyed && this.#isLeftByMove(id)));
     return (
       holders.length === 0 ||
       holders.some((id) => !isOpen(this.#cluster.store.view().get("node", id)))
