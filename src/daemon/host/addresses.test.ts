@@ -5,8 +5,8 @@ import {
   addressNow,
   dataPathAddrNow,
   interfaceOf,
-  listenAddrFor,
   listenAddrNow,
+  listenFieldsOf,
   ownManagerAddr,
   resolveAdvertiseAddr,
   resolveDataPathAddr,
@@ -170,9 +170,12 @@ test("a data path address is one of this host's, or an interface's", () => {
 });
 
 test("a manager that is reached by IPv6 listens there, unless it has a listen address", () => {
-  assert.equal(listenAddrFor("[fd00::1]:2377", "0.0.0.0:2377"), "[::]:2377");
-  assert.equal(listenAddrFor("[fd00::1]:2377", "192.168.99.100:2377"), "192.168.99.100:2377");
-  assert.equal(listenAddrFor("192.168.99.100:2377", "0.0.0.0:2377"), "0.0.0.0:2377");
+  assert.equal(listenFieldsOf("[fd00::1]:2377", "0.0.0.0:2377").listenAddr, "[::]:2377");
+  assert.equal(
+    listenFieldsOf("[fd00::1]:2377", "192.168.99.100:2377").listenAddr,
+    "192.168.99.100:2377",
+  );
+  assert.equal(listenFieldsOf("192.168.99.100:2377", "0.0.0.0:2377").listenAddr, "0.0.0.0:2377");
 });
 
 test("a manager that goes on listens where it did, or on every address when that one is gone", () => {

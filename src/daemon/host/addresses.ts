@@ -56,11 +56,16 @@ export function resolveListenAddr(listenAddr: string, interfaces: Interfaces): s
   return withPort(resolveAddress(host, interfaces), port);
 }
 
-/** Replaces 0.0.0.0 by :: for a manager that advertises an IPv6 address. */
-export function listenAddrFor(advertiseAddr: string, listenAddr: string): string {
-  const { host, port } = parseHostPort(listenAddr, DEFAULT_MANAGER_PORT);
+/** Where a manager listens, and where its own agent connects. With an advertised IPv6 address, :: replaces 0.0.0.0. */
+export function listenFieldsOf(
+  advertiseAddr: string,
+  wanted: string,
+): Pick<NodeState, "listenAddr" | "managers"> {
+  const { host, port } = parseHostPort(wanted, DEFAULT_MANAGER_PORT);
   const isReachedByIPv6 = isIPv6(parseHostPort(advertiseAddr, DEFAULT_MANAGER_PORT).host);
-  return isReachedByIPv6 && host === ANY_ADDRESS ? withPort(ANY_ADDRESS6, port) : listenAddr;
+  const listenAddr =
+    isReachedByIPv6 && host === ANY_ADDRESS ? withPort(ANY_ADDRESS6, port) : wanted;
+  return { managers: [ownManagerAddr(listenAddr)], listenAddr };
 }
 
 /**

@@ -6,8 +6,7 @@ import { ownInterfaces } from "../../node/keeper/own-interfaces.ts";
 import type { InitRequest, JoinRequest } from "../api/request/backend.ts";
 import {
   dataPathAddrNow,
-  listenAddrFor,
-  ownManagerAddr,
+  listenFieldsOf,
   parseHostPort,
   resolveAdvertiseAddr,
   resolveDataPathAddr,
@@ -30,10 +29,11 @@ export function stateOfInit(request: InitRequest): RequestedState {
   const interfaces = ownInterfaces();
   const wanted = resolveListenAddr(request.listenAddr, interfaces);
   const advertiseAddr = resolveAdvertiseAddr(request.advertiseAddr, wanted, interfaces, isHardware);
-  const listenAddr = listenAddrFor(advertiseAddr, wanted);
   const dataPathAddr = resolveDataPathAddr(request.dataPathAddr, interfaces);
-  const managers = [ownManagerAddr(listenAddr)];
-  const state = { managers, listenAddr, ...addressFieldsOf(advertiseAddr, dataPathAddr) };
+  const state = {
+    ...listenFieldsOf(advertiseAddr, wanted),
+    ...addressFieldsOf(advertiseAddr, dataPathAddr),
+  };
   return { state, dataPathAddr: dataPathAddr ?? "" };
 }
 
@@ -58,14 +58,12 @@ export function stateAnew(request: InitRequest, before: NodeState): NodeState {
     request.advertiseAddr === ""
       ? withPort(advertisedHost(before), parseHostPort(before.advertiseAddr, 0).port)
       : resolveAdvertiseAddr(request.advertiseAddr, wanted, interfaces);
-  const listenAddr = listenAddrFor(advertiseAddr, wanted);
   const dataPathAddr =
     resolveDataPathAddr(request.dataPathAddr, interfaces) ?? dataPathAddrNow(before, interfaces);
   return {
     nodeID: before.nodeID,
     role: before.role,
-    managers: [ownManagerAddr(listenAddr)],
-    listenAddr,
+    ...listenFieldsOf(advertiseAddr, wanted),
     ...addressFieldsOf(advertiseAddr, dataPathAddr),
   };
 }

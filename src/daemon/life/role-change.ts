@@ -6,7 +6,7 @@ import { checkEtcd } from "../../manager/etcd/etcd-version.ts";
 import { etcdDirectory, StoreBackendFile } from "../../manager/etcd/store-backend-file.ts";
 import { StoreKeys } from "../../manager/store/store-keys.ts";
 import type { NodeCertificates } from "../../shared/certificates/node-certificates.ts";
-import { DEFAULT_MANAGER_PORT, ownManagerAddr, parseHostPort } from "../host/addresses.ts";
+import { DEFAULT_MANAGER_PORT, listenFieldsOf, parseHostPort } from "../host/addresses.ts";
 import { addressFieldsOf } from "../host/advertised-address.ts";
 import { advertisedHost } from "../host/own-address.ts";
 import { callAnyManager } from "../manager/manager-calls.ts";
@@ -34,12 +34,12 @@ export async function becomeManager(
   keys.accept(answer.keys);
   await runner.halt();
   rmSync(etcdDirectory(runner.storeDir), { recursive: true, force: true });
+  const advertiseAddr = answer.managers[nodeID] ?? addr;
   const next: NodeState = {
     nodeID,
     role: "manager",
-    managers: [ownManagerAddr(listenAddr)],
-    listenAddr,
-    ...addressFieldsOf(answer.managers[nodeID] ?? addr, dataPathAddr),
+    ...listenFieldsOf(advertiseAddr, listenAddr),
+    ...addressFieldsOf(advertiseAddr, dataPathAddr),
   };
   await runner.begin(next, certificates, { joining: answer.members, keys });
 }

@@ -10,7 +10,7 @@ import {
   DEFAULT_MANAGER_PORT,
   interfaceOf,
   listenAddrNow,
-  ownManagerAddr,
+  listenFieldsOf,
   parseHostPort,
 } from "../host/addresses.ts";
 import { addressFieldsOf } from "../host/advertised-address.ts";
@@ -57,12 +57,15 @@ export function withInterface(state: NodeState, file: NodeStateFile, log: Logger
 
 /**
  * Adapts a manager's listen address if the host has lost it. The manager can then start, and users can give it a new
- * address.
+ * address. Version 0.4.0 may also have stored 0.0.0.0 for a manager that advertises IPv6.
  */
 export function listeningNow(state: NodeState, log: Logger): NodeState {
   const { role, listenAddr: configured } = state;
-  const listenAddr = listenAddrNow(configured, ownInterfaces());
+  const { listenAddr, managers } = listenFieldsOf(
+    state.advertiseAddr,
+    listenAddrNow(configured, ownInterfaces()),
+  );
   if (role !== "manager" || listenAddr === configured) return state;
-  log.warn("this host does not have the manager's listen address", { configured, listenAddr });
-  return { ...state, listenAddr, managers: [ownManagerAddr(listenAddr)] };
+  log.warn("the manager cannot use its listen address", { configured, listenAddr });
+  return { ...state, listenAddr, managers };
 }

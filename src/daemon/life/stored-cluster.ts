@@ -17,7 +17,7 @@ import { KINDS, type Snapshot, type Store } from "../../manager/store/store.ts";
 import { certificatesDirectory } from "../../shared/certificates/join.ts";
 import { NodeCertificates } from "../../shared/certificates/node-certificates.ts";
 import type { Cluster, Node } from "../../shared/cluster/objects.ts";
-import { DEFAULT_MANAGER_PORT, ownManagerAddr, parseHostPort } from "../host/addresses.ts";
+import { DEFAULT_MANAGER_PORT, listenFieldsOf, parseHostPort } from "../host/addresses.ts";
 import { addressFieldsOf } from "../host/advertised-address.ts";
 import { type NodeState, noClusterMessage } from "./node-state.ts";
 
@@ -66,12 +66,10 @@ export function rebuildNodeState(init: StoreInit): Promise<NodeState | undefined
     }
     const addr = node.managerStatus?.addr ?? node.status.addr;
     const { port } = parseHostPort(addr, DEFAULT_MANAGER_PORT);
-    const listenAddr = `0.0.0.0:${port}`;
     return {
       nodeID: node.id,
       role: "manager",
-      managers: [ownManagerAddr(listenAddr)],
-      listenAddr,
+      ...listenFieldsOf(addr, `0.0.0.0:${port}`),
       ...addressFieldsOf(addr, node.status.dataPathAddr),
     };
   });

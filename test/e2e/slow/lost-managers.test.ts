@@ -1,4 +1,4 @@
-/** A cluster loses two of its three managers, and later all. Each test continues where the one before ended. */
+/** A cluster over IPv6 loses two of its three managers, and later all. Each test continues where the one before ended. */
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
@@ -19,11 +19,11 @@ const CONFIGS = 50;
 describe("lost managers", { skip: (await labUnavailable()) ?? false }, () => {
   let lab: Lab;
   before(async () => {
-    lab = await Lab.create({ hosts: 3, clients: 0, images: ["busybox"] });
+    lab = await Lab.create({ hosts: 3, clients: 0, ipv6: true, images: ["busybox"] });
     await Promise.all(lab.hosts.map((host) => host.startDaemon()));
     const [first, ...others] = lab.hosts as [Host, Host, Host];
-    await first.dockerOk(["swarm", "init", "--advertise-addr", first.ip]);
-    const joining = ["swarm", "join", "--token", await tokenOf(first), first.ip];
+    await first.dockerOk(["swarm", "init", "--advertise-addr", first.ipv6]);
+    const joining = ["swarm", "join", "--token", await tokenOf(first), first.ipv6];
     await Promise.all(others.map((host) => host.dockerOk(joining)));
     await allReachable(first);
     await first.dockerOk(["secret", "create", "password", "/etc/hostname"]);
@@ -86,7 +86,7 @@ describe("lost managers", { skip: (await labUnavailable()) ?? false }, () => {
       await host.execOk([WEFT, "reset", "--force"]);
       await host.startDaemon();
       await survivor.dockerOk(["node", "rm", "--force", host.name]);
-      await host.dockerOk(["swarm", "join", "--token", managerToken, survivor.ip]);
+      await host.dockerOk(["swarm", "join", "--token", managerToken, survivor.ipv6]);
     }
     await allReachable(survivor);
   });
@@ -106,7 +106,7 @@ describe("lost managers", { skip: (await labUnavailable()) ?? false }, () => {
     await Promise.all([manager.crash(), lab.host(3).crash()]);
     await host.execOk([WEFT, "restore", file]);
     await host.startDaemon();
-    await host.dockerOk(["swarm", "init", "--force-new-cluster", "--advertise-addr", host.ip]);
+    await host.dockerOk(["swarm", "init", "--force-new-cluster", "--advertise-addr", host.ipv6]);
     assert.deepEqual((await configsAt(host)).toSorted(), expected.toSorted());
     assert.equal(await writeConfig(host, "after-restore"), undefined);
     assert.match(await host.dockerOk(["service", "ls"]), /web/);
