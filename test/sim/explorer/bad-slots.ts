@@ -44,4 +44,4 @@ export class BadSlots {
 }
 
 const keyOf = (task: Task) => `${slotOf(task)} ${imageOf(task.spec)}`;
-const nodeOf = (snapshot: Snapshot, { nodeID = "" }: Task) => snapshot.get("node", nodeID);
+const nodeOf = (snapshot: Snapshot, { nodeID }: Task) => snapshot.get("node", nodeID ?? "");
