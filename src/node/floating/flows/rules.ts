@@ -47,8 +47,8 @@ export function deletion(table: string): string {
  * - `guarded`: protocols whose unknown flows to the address are dropped. A SYN passes.
  * - `closed`: the same, and a SYN is dropped too. It ends with the address, because the host's containers are clients then.
  *
- * A task's reset removes its connection from the sets. The client's next packet is then tracked, and gets a reset by its
- * own way. The clients of a dead holder's own address need that.
+ * A task's reset removes its connection from the sets. The client's next packet is then tracked, so the next reset
+ * returns through the client's entry node. The clients of a dead holder's own address would hang otherwise.
  */
 export function handoverTable(address: string): string {
   const ip = familyOf(address);
