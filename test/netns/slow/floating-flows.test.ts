@@ -15,6 +15,12 @@ const TABLES_OF_0_3_0 = `
   table ip weft_pass_c0a86332 { chain pass_on { type filter hook prerouting priority -170; }; }`;
 const TASK_OF = { h1: "a1", h2: "b1", h3: "c1" } as const;
 
+/** The kernel picks no source port below 32,768, so such ports meet no entries of other tests. */
+function idleFrom(firstPort: number, address: string) {
+  const flows = flowsTo([address], PORT, 60, ["idle"]);
+  return flows.map((flow, index) => ({ ...flow, from: firstPort + index }));
+}
+
 for (const hook of ["newest", "none"] as const) {
   describe(`a floating address ${hook === "none" ? "without" : "with"} flow offload`, {
     skip: whyNot() || (hook !== "none" && noFastPath()),
@@ -142,11 +148,26 @@ for (const hook of ["newest", "none"] as const) {
 
     it("resets the TCP connections at a dead holder's own address when it returns", async () => {
       const [from, to, third] = hosts;
-      await clients.open(flowsTo([from.node.underlayAddress], PORT, 30, ["idle"]));
+      await clients.open(idleFrom(20_000, from.node.underlayAddress));
       hosts = [to, third, from];
       await floating.moves.failOver(from, to);
       await floating.moves.reconnect(from);
       const outcomes = (await clients.check([TASK_OF[from.name]])).map(({ outcome }) => outcome);
+      assert.deepEqual(new Set(outcomes), new Set(["reset"]));
+    });
+
+    it("resets them at the handover's end if their source ports were used for the floating address", async () => {
+      const [from, to, third] = hosts;
+      await clients.open(idleFrom(21_000, FLOATING[0]));
+      await clients.close();
+      await clients.open(idleFrom(21_000, from.node.underlayAddress));
+      hosts = [to, third, from];
+      await floating.moves.failOver(from, to);
+      await floating.moves.reconnect(from);
+      await clients.check([TASK_OF[from.name]], 0);
+      // A daemon removes the handover's rules after two minutes.
+      for (const host of hosts) await host.handover({ step: "reset" });
+      const outcomes = (await clients.check([])).map(({ outcome }) => outcome);
       assert.deepEqual(new Set(outcomes), new Set(["reset"]));
     });
 
@@ -155,7 +176,7 @@ for (const hook of ["newest", "none"] as const) {
       await move(1);
       await clients.close();
       const [, from] = hosts;
-      await clients.open(flowsTo([from.node.underlayAddress], PORT, 60, ["idle"]));
+      await clients.open(idleFrom(22_000, from.node.underlayAddress));
       const others = hosts.filter((host) => host !== from).map(({ name }) => TASK_OF[name]);
       const reports = await floating.without(TASK_OF[from.name], () => clients.check(others));
       assert.deepEqual(new Set(reports.map(({ outcome }) => outcome)), new Set(["reset"]));
