@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { until } from "../../src/lab/until.ts";
+import { noFastPath } from "../support/kernel-release.ts";
 import type { Ask } from "./datapath/agent.ts";
 import { askOnce } from "./datapath/ask-once.ts";
 import { CLIENT, inNamespace, Lab, lan6, type Place, whyNot } from "./datapath/lab.ts";
@@ -114,18 +115,30 @@ describe("a published SCTP port", { skip: whyNot() }, () => {
   });
 
   it("lets a client wait for a starting task", async () => {
-    publish(8084, []);
-    const service = mesh.services.get(8084);
+    const start = await publishAwaited(8084);
+    const question = { protocol: "sctp", address: H3, port: 8084, deadlineMs: 60_000 } as const;
+    const asked = await askOnce(client, question);
+    await start().finally(() => asked[Symbol.asyncDispose]());
+    assert.equal(await asked.answer, `a1 ${CLIENT}`);
+  });
+
+  it("repeats a waiting client's INIT when the task starts", { skip: noFastPath() }, async () => {
+    const start = await publishAwaited(8085);
+    assert.equal(await askWithOneINIT("a1", { port: 8085 }, start), `a1 ${CLIENT}`);
+  });
+
+  /** Publishes a port whose task is starting. Returns the function that lets a1 serve it. */
+  async function publishAwaited(port: number): Promise<() => Promise<void>> {
+    publish(port, []);
+    const service = mesh.services.get(port);
     assert(service !== undefined);
-    mesh.services.set(8084, { ...service, awaited: true });
+    mesh.services.set(port, { ...service, awaited: true });
     await mesh.apply();
-    const start = async () => {
-      publish(8084, ["a1"]);
+    return async () => {
+      publish(port, ["a1"]);
       await mesh.apply();
     };
-    // The host repeats the INIT.
-    assert.equal(await askWithOneINIT("a1", { port: 8084 }, start), `a1 ${CLIENT}`);
-  });
+  }
 
   /** Asks through h3. The client's first INIT must reach the task, because later ones are dropped until then. */
   async function askWithOneINIT(
