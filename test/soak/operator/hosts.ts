@@ -1,6 +1,7 @@
 /** Operations on hosts, and their failures. */
 import { writeFileSync } from "node:fs";
 import { setTimeout as pause } from "node:timers/promises";
+import { LabError } from "../../../src/lab/errors.ts";
 import type { Host } from "../../../src/lab/host.ts";
 import { Swarm } from "../../support/swarm.ts";
 import { hostOfTraefik, socketFaults } from "../checks/socket.ts";
@@ -116,6 +117,12 @@ export async function shutDown(host: Host): Promise<void> {
 }
 
 export async function allReady({ cluster }: Life): Promise<void> {
+  // The socket of an ended daemon stays open, so a request would only time out.
+  const ended = cluster.lab.hosts.find(({ daemonRunning }) => !daemonRunning);
+  if (ended !== undefined)
+    throw new LabError(
+      `the daemon of ${ended.name} has ended with status ${await ended.killDaemon()}`,
+    );
   await new Swarm(cluster.lab).allReady();
   await cluster.settled();
 }
