@@ -16,6 +16,7 @@ const FREE_BYTES = 32 * 2 ** 20;
 /** Fills a buffer that is larger than all the memory that the host can free. */
 const HOG = `process.on("SIGUSR2", () => (global.kept = Buffer.alloc(2 ** 30, 1)));
 setTimeout(() => {}, 120_000); console.log("ready")`;
+const ENGINE = /^(docker|containerd|runc)/;
 /** `RestartSec` of weft.service. */
 const RESTART_MS = 1_000;
 /** Node.js can abort without a message when the kernel has no memory for a system call. */
@@ -26,7 +27,8 @@ const NO_MEMORY = new RegExp(`errno: -?(${ENOMEM}|${ENFILE}|${ENOBUFS})\\b`);
 
 /**
  * Limits the host's control group, so that its programs wait for memory and none is killed. Version 1 of the control
- * groups also lets system calls fail. There the tasks have no limit, because nginx may stop accepting connections.
+ * groups also lets system calls fail. There the Engine and the tasks have no limit, because containerd and nginx may
+ * hang for good after such a call.
  */
 export async function withoutMemory(
   { cluster }: Life,
@@ -46,7 +48,8 @@ export async function withoutMemory(
   for (const { pid } of processesOf(host)) {
     unlessEnded(() => {
       const isInGroup = readFileSync(`/proc/${pid}/cgroup`, "utf8").includes(CGROUP_PREFIX);
-      if (!isInGroup) writeFileSync(join(programs, "cgroup.procs"), `${pid}`);
+      const isSpared = version === 1 && ENGINE.test(readFileSync(`/proc/${pid}/comm`, "utf8"));
+      if (!isInGroup && !isSpared) writeFileSync(join(programs, "cgroup.procs"), `${pid}`);
     });
   }
   if (version === 1) set("memory.oom_control", 1);
@@ -65,14 +68,11 @@ export async function withoutMemory(
 /** Does the work of systemd, which the lab's hosts lack. A daemon that has ended for another reason is a fault. */
 async function restartStarved(host: Host): Promise<void> {
   await pause(RESTART_MS);
-  const starts = host.engineRunning ? [] : [() => host.startEngine()];
-  if (!host.daemonRunning) {
-    const [status, lines] = [await host.killDaemon(), lastLines(host.daemonLog())];
-    if (status !== ABORTED && !NO_MEMORY.test(lines))
-      throw new LabError(`the daemon of ${host.name} has ended with status ${status}:\n${lines}`);
-    starts.push(() => host.startUnit());
-  }
-  await Promise.all(starts.map((start) => start()));
+  if (host.daemonRunning) return;
+  const [status, lines] = [await host.killDaemon(), lastLines(host.daemonLog())];
+  if (status !== ABORTED && !NO_MEMORY.test(lines))
+    throw new LabError(`the daemon of ${host.name} has ended with status ${status}:\n${lines}`);
+  await host.startUnit();
 }
 
 /** By the version of the control groups. */
