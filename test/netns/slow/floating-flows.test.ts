@@ -15,7 +15,7 @@ const TABLES_OF_0_3_0 = `
   table ip weft_pass_c0a86332 { chain pass_on { type filter hook prerouting priority -170; }; }`;
 const TASK_OF = { h1: "a1", h2: "b1", h3: "c1" } as const;
 
-/** The kernel picks no source port below 32,768, so such ports meet no entries of other tests. */
+/** The kernel picks no source port below 32,768, so such ports meet no ended connection of other tests. */
 function idleFrom(firstPort: number, address: string) {
   const flows = flowsTo([address], PORT, 60, ["idle"]);
   return flows.map((flow, index) => ({ ...flow, from: firstPort + index }));
@@ -37,7 +37,11 @@ for (const hook of ["newest", "none"] as const) {
       hosts = [lab.host("h1"), lab.host("h2"), lab.host("h3")];
       for (const address of FLOATING) await floating.moves.hold(hosts[0], address);
     });
-    afterEach(() => clients.close());
+    afterEach(async () => {
+      await clients.close();
+      // Otherwise conntrack would change the port of a later flow that happens to meet an old entry.
+      for (const host of hosts) await host.run("conntrack", "-F");
+    });
     after(() => floating[Symbol.asyncDispose]());
 
     it("keeps all flows and loses no request in planned moves, forth and back", async () => {
@@ -253,8 +257,7 @@ for (const hook of ["newest", "none"] as const) {
       const [from, to, third] = hosts;
       hosts = [to, third, from];
       await floating.moves.failOver(from, to);
-      await survive([TASK_OF[from.name]]);
-      await floating.moves.reconnect(from);
+      await survive([TASK_OF[from.name]]).finally(() => floating.moves.reconnect(from));
     }
   });
 }

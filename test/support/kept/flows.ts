@@ -99,7 +99,7 @@ export class KeptFlow {
   }
 
   #openUDP() {
-    const { address, port } = this.init;
+    const { address, port, from } = this.init;
     const socket = createSocket(isIPv6(address) ? "udp6" : "udp4");
     const send = () => {
       this.#unanswered.add(++this.#sent);
@@ -112,7 +112,7 @@ export class KeptFlow {
       this.#unanswered.delete(Number(number));
       this.#onAnswer(answer.join(" "));
     });
-    socket.connect(port, address, send);
+    socket.bind(from, () => socket.connect(port, address, send));
     return { send, close: () => void socket.close() };
   }
 }
