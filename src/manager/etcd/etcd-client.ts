@@ -44,6 +44,11 @@ const MESSAGE_BYTES_MAX = 128 * 1024 * 1024;
 const DEADLINE_MS = 5_000;
 /** The pause between attempts to connect while etcd does not run. */
 const RECONNECT_MS = 100;
+/**
+ * A host that lacks memory can leave the connection open and useless, which only a ping shows. etcd accepts a ping every
+ * 5 s.
+ */
+const PING_MS = 10_000;
 /** The time limit of calls that go through the whole database. */
 const UPKEEP_MS = 10 * 60_000;
 
@@ -65,6 +70,7 @@ export class EtcdClient {
       serverName: "localhost",
       receiveBytesMax,
       reconnectMs: RECONNECT_MS,
+      pingMs: PING_MS,
     });
   }
 

@@ -56,6 +56,8 @@ export interface RpcClientInit {
   readonly receiveBytesMax?: number;
   /** The pause between attempts to connect, during which calls fail. Without it the pause grows from 1 s to 2 min. */
   readonly reconnectMs?: number;
+  /** The interval of pings during calls. The connection ends if an answer takes as long. No pings when absent. */
+  readonly pingMs?: number;
 }
 
 /** One connection to one server. */
@@ -76,6 +78,8 @@ export class RpcClient {
       ...defined({
         "grpc.initial_reconnect_backoff_ms": init.reconnectMs,
         "grpc.max_reconnect_backoff_ms": init.reconnectMs,
+        "grpc.keepalive_time_ms": init.pingMs,
+        "grpc.keepalive_timeout_ms": init.pingMs,
       }),
     };
     this.#addr = init.addr;
