@@ -20,6 +20,8 @@ mount -t devpts devpts /dev/pts
 ln -s /proc/self/fd /dev/fd
 ln -s /proc/self/fd/0 /dev/stdin
 mount --bind "$modules/lib/modules" /lib/modules
+# systemd makes /dev/net/tun on a host, before its module is loaded.
+modprobe tun
 mountpoint -q /sys/fs/cgroup || mount -t cgroup2 cgroup2 /sys/fs/cgroup
 [ -z "$tools" ] || tar -cC "$tools" . | tar -xC / --keep-directory-symlink
 ip link set lo up
