@@ -7,7 +7,7 @@ import { killChild } from "../../../src/base/process/kill-child.ts";
 import { NODE } from "../../../src/lab/node-command.ts";
 import { until } from "../../../src/lab/until.ts";
 import { KEPT_CLIENT, KEPT_SERVER, KeptClients } from "../../support/kept/kept-clients.ts";
-import { CLIENT, type Host, inNamespace, Lab } from "../datapath/lab.ts";
+import { CLIENT, type Host, inNamespace, LAN, Lab } from "../datapath/lab.ts";
 import { Mesh } from "../datapath/mesh.ts";
 import { FLOATING, Moves } from "./moves.ts";
 
@@ -25,6 +25,7 @@ export class FloatingLab implements AsyncDisposable {
   readonly moves: Moves;
   readonly #mesh: Mesh;
   readonly #started: AsyncDisposableStack;
+  #lastClient = 200;
 
   private constructor(
     mesh: Mesh,
@@ -61,6 +62,13 @@ export class FloatingLab implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#started.disposeAsync();
+  }
+
+  /** Gives the clients another address, whose connections meet no socket or conntrack entry of an earlier test. */
+  async newClientAddress(): Promise<string> {
+    const address = `${LAN}.${++this.#lastClient}`;
+    await this.moves.onClient("ip", "address", "add", `${address}/24`, "dev", "eth0");
+    return address;
   }
 
   /** Takes the task out of the mesh while `work` runs. */

@@ -13,12 +13,14 @@ const OWN_PORT = 443;
 const TABLES_OF_0_3_0 = `
   table arp weft_keep_c0a86332 { chain questions { type filter hook input priority 0; }; }
   table ip weft_pass_c0a86332 { chain pass_on { type filter hook prerouting priority -170; }; }`;
+/** `conntrack` exits with status 1 if it finds no entry. */
+const FORGET_UDP = "for family in ipv4 ipv6; do conntrack -D -p udp -f $family || [ $? = 1 ]; done";
 const TASK_OF = { h1: "a1", h2: "b1", h3: "c1" } as const;
 
-/** The kernel picks no source port below 32,768, so such ports meet no ended connection of other tests. */
-function idleFrom(firstPort: number, address: string) {
+/** Each call gives the same source ports. */
+function idleFlows(source: string, address: string) {
   const flows = flowsTo([address], PORT, 60, ["idle"]);
-  return flows.map((flow, index) => ({ ...flow, from: firstPort + index }));
+  return flows.map((flow, index) => ({ ...flow, source, from: 20_000 + index }));
 }
 
 for (const hook of ["newest", "none"] as const) {
@@ -40,7 +42,7 @@ for (const hook of ["newest", "none"] as const) {
     afterEach(async () => {
       await clients.close();
       // Otherwise conntrack would change the port of a later flow that happens to meet an old entry.
-      for (const host of hosts) await host.run("conntrack", "-F");
+      for (const host of hosts) await host.run("sh", "-c", FORGET_UDP);
     });
     after(() => floating[Symbol.asyncDispose]());
 
@@ -152,7 +154,7 @@ for (const hook of ["newest", "none"] as const) {
 
     it("resets the TCP connections at a dead holder's own address when it returns", async () => {
       const [from, to, third] = hosts;
-      await clients.open(idleFrom(20_000, from.node.underlayAddress));
+      await clients.open(idleFlows(await floating.newClientAddress(), from.node.underlayAddress));
       hosts = [to, third, from];
       await floating.moves.failOver(from, to);
       await floating.moves.reconnect(from);
@@ -162,9 +164,10 @@ for (const hook of ["newest", "none"] as const) {
 
     it("resets them at the handover's end if their source ports were used for the floating address", async () => {
       const [from, to, third] = hosts;
-      await clients.open(idleFrom(21_000, FLOATING[0]));
+      const source = await floating.newClientAddress();
+      await clients.open(idleFlows(source, FLOATING[0]));
       await clients.close();
-      await clients.open(idleFrom(21_000, from.node.underlayAddress));
+      await clients.open(idleFlows(source, from.node.underlayAddress));
       hosts = [to, third, from];
       await floating.moves.failOver(from, to);
       await floating.moves.reconnect(from);
@@ -180,7 +183,7 @@ for (const hook of ["newest", "none"] as const) {
       await move(1);
       await clients.close();
       const [, from] = hosts;
-      await clients.open(idleFrom(22_000, from.node.underlayAddress));
+      await clients.open(idleFlows(await floating.newClientAddress(), from.node.underlayAddress));
       const others = hosts.filter((host) => host !== from).map(({ name }) => TASK_OF[name]);
       const reports = await floating.without(TASK_OF[from.name], () => clients.check(others));
       assert.deepEqual(new Set(reports.map(({ outcome }) => outcome)), new Set(["reset"]));

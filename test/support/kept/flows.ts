@@ -10,6 +10,8 @@ export interface FlowInit {
   readonly kind: FlowKind;
   readonly address: string;
   readonly port: number;
+  /** The client's own address. The kernel chooses it when absent. */
+  readonly source?: string;
   /** The client's own port. Any port when absent. */
   readonly from?: number;
 }
@@ -85,8 +87,8 @@ export class KeptFlow {
   }
 
   #openTCP() {
-    const { kind, address: host, port, from } = this.init;
-    const socket = connect({ host, port, ...(from === undefined ? {} : { localPort: from }) });
+    const { kind, address: host, port, source, from } = this.init;
+    const socket = connect({ host, port, localAddress: source, localPort: from });
     socket.once("close", () => {
       this.#end ??= "reset";
       this.#next.resolve();
@@ -99,7 +101,7 @@ export class KeptFlow {
   }
 
   #openUDP() {
-    const { address, port, from } = this.init;
+    const { address, port, source, from } = this.init;
     const socket = createSocket(isIPv6(address) ? "udp6" : "udp4");
     const send = () => {
       this.#unanswered.add(++this.#sent);
@@ -112,7 +114,7 @@ export class KeptFlow {
       this.#unanswered.delete(Number(number));
       this.#onAnswer(answer.join(" "));
     });
-    socket.bind(from, () => socket.connect(port, address, send));
+    socket.bind(from, source, () => socket.connect(port, address, send));
     return { send, close: () => void socket.close() };
   }
 }
