@@ -118,7 +118,11 @@ describe("a published SCTP port", { skip: whyNot() }, () => {
     const start = await publishAwaited(8084);
     const question = { protocol: "sctp", address: H3, port: 8084, deadlineMs: 60_000 } as const;
     const asked = await askOnce(client, question);
-    await start().finally(() => asked[Symbol.asyncDispose]());
+    try {
+      await start();
+    } finally {
+      await asked[Symbol.asyncDispose]();
+    }
     assert.equal(await asked.answer, `a1 ${CLIENT}`);
   });
 

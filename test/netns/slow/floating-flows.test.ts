@@ -260,7 +260,11 @@ for (const hook of ["newest", "none"] as const) {
       const [from, to, third] = hosts;
       hosts = [to, third, from];
       await floating.moves.failOver(from, to);
-      await survive([TASK_OF[from.name]]).finally(() => floating.moves.reconnect(from));
+      try {
+        await survive([TASK_OF[from.name]]);
+      } finally {
+        await floating.moves.reconnect(from);
+      }
     }
   });
 }
