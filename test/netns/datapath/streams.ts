@@ -2,6 +2,7 @@
 import { createSocket, type Socket } from "node:dgram";
 import { once } from "node:events";
 import { isOfIPv6 } from "../../../src/base/net/ip-address.ts";
+import { PATIENCE } from "../../../src/lab/patience.ts";
 
 export interface Stream {
   readonly name: string;
@@ -34,7 +35,8 @@ export type StreamCall =
 /** The distinct datagrams of each stream, by its name. */
 export type Received = Readonly<Record<string, readonly string[]>>;
 
-const INTERVAL_MS = 40;
+/** An emulator would spend all its time on the usual rate. */
+const INTERVAL_MS = 40 * PATIENCE;
 const LISTENED_INTERVALS = 5;
 const QUESTION = "?";
 

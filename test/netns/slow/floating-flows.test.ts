@@ -1,6 +1,7 @@
 /** Connections follow a floating address to its next holder, on the real kernel. */
 import assert from "node:assert/strict";
 import { after, afterEach, before, describe, it } from "node:test";
+import { PATIENCE } from "../../../src/lab/patience.ts";
 import type { FlowReport } from "../../support/kept/client.ts";
 import { FLOW_KINDS, type FlowKind } from "../../support/kept/flows.ts";
 import { broken, flowsTo, type KeptClients } from "../../support/kept/kept-clients.ts";
@@ -49,7 +50,7 @@ for (const hook of ["newest", "none"] as const) {
     it("keeps all flows and loses no request in planned moves, forth and back", async () => {
       await openToAllTasks();
       for (const address of FLOATING)
-        await clients.stream({ address, port: PORT, everyMs: 10, waitMs: 60_000 });
+        await clients.stream({ address, port: PORT, everyMs: 10 * PATIENCE, waitMs: 60_000 });
       await move(1, { whenReady: survive });
       await move(1, { whenReady: survive });
       await move(2, { whenReady: survive });

@@ -2,6 +2,7 @@
 import { createSocket } from "node:dgram";
 import { connect, isIPv6 } from "node:net";
 import { createInterface } from "node:readline";
+import { PATIENCE } from "../../../src/lab/patience.ts";
 
 export const FLOW_KINDS = ["talks", "idle", "listens", "datagrams"] as const;
 export type FlowKind = (typeof FLOW_KINDS)[number];
@@ -20,9 +21,9 @@ export interface FlowInit {
 export type Outcome = "alive" | "changed" | "reset" | "silent";
 
 /** The pause between an answer and the next request. */
-const TALK_MS = 50;
+const TALK_MS = 50 * PATIENCE;
 /** A datagram without an answer is followed by the next one after this time. */
-const REPEAT_MS = 500;
+const REPEAT_MS = 500 * PATIENCE;
 
 export class KeptFlow {
   readonly init: FlowInit;
