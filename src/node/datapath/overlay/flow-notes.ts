@@ -48,8 +48,9 @@ export const NOTE_SETS: ReadonlyMap<string, ElementSet> = new Map(
 const TO_NOTES = FAMILIES.map(
   (ip) => `ct status dnat ct original ${ip} daddr @known${suffixOf(ip)} goto ${ip}_note`,
 );
+/** With `oif`, libnftables would list all links of the host whenever it writes or reads a container's rules. */
 const NOTE_DIRECT = FAMILIES.map(
-  (ip) => `oif != "lo" add @${setName("direct", ip)} { ${ip} daddr & ${DIRECT_MASKS[ip]} }`,
+  (ip) => `oifname != "lo" add @${setName("direct", ip)} { ${ip} daddr & ${DIRECT_MASKS[ip]} }`,
 );
 
 /** Chains of the type nat see only first packets. These come early, because the kernel skips all after a masquerade. */

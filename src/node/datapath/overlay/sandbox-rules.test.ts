@@ -41,6 +41,14 @@ describe("virtual IPs", () => {
     ]);
   });
 
+  it("match no link by its index, for which libnftables lists all links of the host", () => {
+    const rules = sandboxRules(virtualIPsOf(makeHost(), local(NETWORK, 11)), new Map());
+    const chains = [...(rules.get(SANDBOX_TABLE)?.chains.values() ?? [])];
+    const texts = chains.flatMap((one) => one.rules.map(({ text }) => text)).join("\n");
+    assert.doesNotMatch(texts, /\b[io]if\b/);
+    assert.match(texts, /\boifname\b/);
+  });
+
   it("need one chain for each number of endpoints, for any number of services", () => {
     const rules = sandboxRules(virtualIPsOf(makeHost(), local(NETWORK, 11)), new Map());
     const table = rules.get(SANDBOX_TABLE);
