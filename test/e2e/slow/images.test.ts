@@ -43,6 +43,7 @@ describe("images without a registry", { skip: (await labUnavailable()) ?? false 
     (await swarm.tasks(service)).map(({ ID }) => ID).sort();
   const idOf = (host: Host, name: string) =>
     host.engineOk(["image", "inspect", "-f", "{{.Id}}", name]);
+  /** With containerd's store, the Engine's list can fail while an image is removed. */
   const keptOn = async (host: Host) =>
     (await host.engineOk(["images", "--format={{.Tag}}", "weft.invalid/kept"]))
       .split("\n")
@@ -179,11 +180,16 @@ describe("images without a registry", { skip: (await labUnavailable()) ?? false 
     await swarm.docker("service", "scale", "-d", "idle=3");
     await runs("idle", "idle:1", "n1 n2 n3");
     await swarm.remove("idle", "dump");
+    const isUnused = (tag: string) => imageIDs.some((id) => id.includes(tag));
+    await until(async () => !(await Promise.all(swarm.hosts.map(keptOn))).flat().some(isUnused), {
+      what: "the copies of these images to be gone",
+      timeoutMs: WAIT_MS,
+    });
     await Promise.all([builder, worker].map((host) => host.loadImages(["busybox"])));
   });
 
   it("copies and archives go when no service needs them", async () => {
-    assert.notDeepEqual(await keptOn(worker), []);
+    await idOf(worker, `weft.invalid/kept:${(await idOf(builder, "app")).trim().slice(7)}`);
     await swarm.remove("shop_web");
     const isGone = async () =>
       (await Promise.all(swarm.hosts.map(keptOn))).flat().length === 0 &&
