@@ -6,7 +6,7 @@ for word in $(cat /proc/cmdline); do
   weft.root=*) root=${word#*=} ;;
   weft.modules=*) modules=${word#*=} ;;
   weft.tools=*) tools=${word#*=} ;;
-  weft.work=*) work=${word#*=} ;;
+  weft.files=*) files=$(cat "${word#*=}") ;;
   weft.counting=*) counting=${word#*=} ;;
   esac
 done
@@ -30,10 +30,9 @@ export NODE_COMPILE_CACHE=/tmp/compiled GOGC=400 NODE_OPTIONS=--v8-pool-size=0
 # The clock of a guest that counts instructions is as slow as its processor.
 [ -n "$counting" ] || export WEFT_LAB_PATIENCE=10
 cd "$root" || exit
-cp -RP --remove-destination "$work/bundles/links/test" .
 echo "The kernel is up: Linux $(uname -r), $(nft --version), $(ip -V)"
 failed=0
-for file in $(cat "$work/files.txt"); do
+for file in $files; do
   SECONDS=0
   if [[ $file != *.test.ts ]]; then
     node --disable-warning=ExperimentalWarning "$file" || failed=$((failed + 1))
