@@ -43,7 +43,7 @@ describe("images without a registry", { skip: (await labUnavailable()) ?? false 
     (await swarm.tasks(service)).map(({ ID }) => ID).sort();
   const idOf = (host: Host, name: string) =>
     host.engineOk(["image", "inspect", "-f", "{{.Id}}", name]);
-  /** With containerd's store, the Engine's list can fail while an image is removed. */
+  /** With containerd's store, the Engine's list can fail during a removal. Call this only in `until`. */
   const keptOn = async (host: Host) =>
     (await host.engineOk(["images", "--format={{.Tag}}", "weft.invalid/kept"]))
       .split("\n")
@@ -189,6 +189,7 @@ describe("images without a registry", { skip: (await labUnavailable()) ?? false 
   });
 
   it("copies and archives go when no service needs them", async () => {
+    // The worker must have a copy first. `idOf` throws if it has none.
     await idOf(worker, `weft.invalid/kept:${(await idOf(builder, "app")).trim().slice(7)}`);
     await swarm.remove("shop_web");
     const isGone = async () =>
