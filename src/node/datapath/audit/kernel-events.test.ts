@@ -66,6 +66,17 @@ describe("pending events", () => {
     assert.deepEqual(dueOf({ ...neighbour, isOwn: true }, { ...neighbour, device: "eth0" }), []);
   });
 
+  it("keep a tunnel's forwarding entry when the kernel repeats it without its host", () => {
+    const mac = "02:42:0a:ff:00:03";
+    const bare = { kind: "fdb", device: "weft0", mac, isStatic: false, ...FOREIGN } as const;
+    const added = { ...bare, to: "192.0.2.2" };
+    assert.deepEqual(dueOf(added, bare), [added]);
+    const deleted = { ...added, isDeleted: true };
+    assert.deepEqual(dueOf(added, bare, deleted, { ...bare, isDeleted: true }), [deleted]);
+    const ofBridge = { ...bare, device: "wx001001", master: "wb001001" };
+    assert.deepEqual(dueOf(ofBridge), [ofBridge]);
+  });
+
   it("keep only the last event about a neighbour", () => {
     assert.deepEqual(dueOf({ ...neighbour, isDeleted: true }, neighbour), [neighbour]);
   });

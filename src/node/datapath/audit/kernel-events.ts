@@ -37,7 +37,7 @@ export class PendingEvents {
 
   /** Returns the time at which the event is due. Infinity if it needs no comparison. */
   add(event: NetworkEvent, now: number): number {
-    if (event.isOwn || isOfTraffic(event)) return Infinity;
+    if (event.isOwn || isOfTraffic(event) || isRepeat(event)) return Infinity;
     // A link's event has the flags of its port too.
     if (event.kind === "link") this.#events.delete(`port ${event.link.name}`);
     return this.#set(keyOf(event), event, mayBeUnfinished(event) ? now + SETTLE_MS : now);
@@ -82,6 +82,11 @@ export function deviceOf(event: KernelEvent): string {
 function isOfTraffic(event: NetworkEvent): boolean {
   if (event.kind !== "neighbour" && event.kind !== "fdb") return false;
   return event.device !== LINK && !isOverlayLink(event.device);
+}
+
+/** Linux 6.12 and earlier report each change of a tunnel's forwarding entry twice, the second time without its host. */
+function isRepeat(event: NetworkEvent): boolean {
+  return event.kind === "fdb" && event.master === undefined && event.to === undefined;
 }
 
 const KEEPER_LINKS = [TASK_LINK_PREFIX, BRIDGE_PREFIX, PORT_PREFIX];
