@@ -9,7 +9,7 @@ export function isLinuxSince(major: number, minor: number): boolean {
   return ownMajor > major || (ownMajor === major && ownMinor >= minor);
 }
 
-/** The reason why this kernel cannot run Weft's eBPF programs, or false. */
+/** The reason why this kernel cannot run Weft's eBPF programs, or false. Only that of overlay networks runs on all. */
 export function noFastPath(): string | false {
   return !isLinuxSince(6, 1) && "needs Linux 6.1";
 }

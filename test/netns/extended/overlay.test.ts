@@ -208,9 +208,7 @@ describe("overlay networks", { skip: whyNot() }, () => {
     assert.equal(await pings(stranger, "10.0.1.11"), false);
   });
 
-  it("packets between known addresses skip the bridge's hooks, on one host and between hosts", {
-    skip: noFastPath(),
-  }, async () => {
+  it("packets between known addresses skip the bridge's hooks, on one host and between hosts", async () => {
     const before = await bridged(host("h1"));
     for (const protocol of ["tcp", "udp"] as const) {
       assert.equal(await ask("a1", "10.0.1.12", { protocol }), "b1 10.0.1.11");
@@ -224,9 +222,7 @@ describe("overlay networks", { skip: whyNot() }, () => {
     await host("h1").audit();
   });
 
-  it("the bridge handles frames with a foreign source address", {
-    skip: noFastPath(),
-  }, async () => {
+  it("the bridge handles frames with a foreign source address", async () => {
     const { namespace } = overlays.place("b1");
     const address = (mac: string) =>
       inNamespace(namespace, ["ip", "link", "set", "eth0", "address", mac]);
@@ -524,9 +520,7 @@ describe("overlay networks", { skip: whyNot() }, () => {
   });
 
   for (const [what, damage] of DAMAGES) {
-    it(`the datapath repairs ${what}`, {
-      skip: damage.startsWith(DETACH) && noFastPath(),
-    }, async () => {
+    it(`the datapath repairs ${what}`, async () => {
       await overlays.apply();
       await host("h1").run(...damage.split(" "));
       const said = await host("h1").audit();
@@ -604,9 +598,9 @@ async function bridged(host: Host): Promise<number> {
   return Number(/packets (\d+)/.exec(listed)?.[1]);
 }
 
-/** All packets since that count of `bridged` have taken the fast path, if the kernel has it. */
+/** All packets since that count of `bridged` have taken the fast path. */
 async function assertFastSince(host: Host, before: number): Promise<void> {
-  assert.equal((await bridged(host)) === before, !noFastPath());
+  assert.equal(await bridged(host), before);
 }
 
 /** The number of tunnel packets that this host has sent. */
