@@ -7,7 +7,6 @@ import { after, before, describe, it } from "node:test";
 import { until } from "../../../src/lab/until.ts";
 import type { MeshView } from "../../../src/node/datapath/desired/mesh-view.ts";
 import type { MeshNode } from "../../../src/shared/mesh/mesh.ts";
-import { noFastPath } from "../../support/kernel-release.ts";
 import { CLIENT, type Host, inNamespace, Lab, lan6, type Place, whyNot } from "../datapath/lab.ts";
 import { Mesh } from "../datapath/mesh.ts";
 import { Overlays } from "../datapath/overlays.ts";
@@ -38,6 +37,8 @@ describe("hosts behind NAT", { skip: whyNot() }, () => {
     client = await lab.client("client", CLIENT);
     await moveBehindNAT(lab, lab.host("h2"));
     await moveBehindNAT(lab, lab.host("h3"), NARROW_MTU);
+    // Linux's NAT spoils the checksum of a tunnel packet whose inner checksum is unfinished. No wire carries such a packet.
+    await lab.setWire(true);
     overlays.addNetwork(VNI, "10.0.1.0/24");
     await Promise.all([mesh.startTasks(), ...CONTAINERS.map((one) => overlays.start(one))]);
     for (const { name, port } of TASKS) mesh.publish(port, [name]);
@@ -83,11 +84,18 @@ describe("hosts behind NAT", { skip: whyNot() }, () => {
     assert.equal(await overlays.place("x2").call({ call: "echo", ...ask, bytes: BYTES }), BYTES);
   });
 
-  it("carry a datagram that is too long for the other site's container", {
-    skip: noFastPath(),
-  }, async () => {
+  it("carry a datagram that is too long for the other site's container", async () => {
     const longest = { protocol: "udp", address: "10.0.1.13", port: 80, bytes: 1422 } as const;
-    assert.equal(await overlays.place("x2").ask(longest), "y3 10.0.1.12");
+    const [sender, host] = [overlays.place("x2"), lab.host("h2")];
+    assert.equal(await sender.ask(longest), "y3 10.0.1.12");
+    // With an IPsec policy the VXLAN device sends the datagram, as it always does before Linux 6.2.
+    const policy = ["src", "203.0.113.1", "dst", "203.0.113.2", "dir", "out"];
+    await host.run("ip", "xfrm", "policy", "add", ...policy);
+    try {
+      assert.equal(await sender.ask(longest), "y3 10.0.1.12");
+    } finally {
+      await host.run("ip", "xfrm", "policy", "delete", ...policy);
+    }
   });
 
   it("follow a new private address, and prefer the one that the user has named", async () => {
