@@ -137,6 +137,7 @@ interface Request {
     | "network"
     | "keys"
     | "audit"
+    | "reset"
     | "capture"
     | "ping"
     | "run"
@@ -169,6 +170,8 @@ async function answer(request: Request): Promise<unknown> {
       return await sandboxes.apply(new Map([["/run/netns/c", request.virtualIPs ?? []]]));
     case "audit":
       return await tunnels.audit();
+    case "reset":
+      return await tunnels.reset();
     case "capture":
       return capture.take(text);
     case "ping":

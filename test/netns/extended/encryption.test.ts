@@ -12,8 +12,10 @@ import { NODE } from "../../../src/lab/node-command.ts";
 import { until } from "../../../src/lab/until.ts";
 import { KEY_NAMESPACE } from "../../../src/node/datapath/desired/encrypted-underlay.ts";
 import type { AppliedKeys } from "../../../src/node/datapath/encryption/encrypted-tunnels.ts";
+import { tunnelName } from "../../../src/shared/mesh/overlay-links.ts";
 import { hasWireGuard } from "../../support/wireguard.ts";
 
+const TUNNEL = tunnelName(4_098);
 const NAMES = [1, 2].map((index) => `encrypted${process.pid}-h${index}`);
 /** Text of the pings. */
 const TEXT = "READABLE";
@@ -244,6 +246,20 @@ for (const family of ["IPv4", "IPv6"] as const) {
       ]);
       assert.deepEqual(await one.ask({ call: "audit" }), []);
       assert.equal((await one.ping("-c", "2", "-W", "9")).status, 0);
+    });
+
+    // On Linux 5.10, a tunnel over IPv6 keeps a removed namespace's devices until the tunnel is deleted.
+    it("nothing stays, whether the keys or the tunnel are removed first", async () => {
+      const run = (host: Host, command: string) =>
+        host.ask<ToolResult>({ call: "run", argv: command.split(" ") });
+      await run(one, `ip link delete ${TUNNEL}`);
+      for (const host of both()) await host.ask({ call: "reset" });
+      await run(two, `ip link delete ${TUNNEL}`);
+      for (const host of both()) {
+        assert.doesNotMatch((await run(host, "ip link")).stdout, new RegExp(TUNNEL));
+        assert.doesNotMatch((await run(host, "ip netns")).stdout, new RegExp(KEY_NAMESPACE));
+        assert.doesNotMatch((await run(host, "nft list tables")).stdout, /weft_encrypted/);
+      }
     });
   });
 }
