@@ -6,7 +6,7 @@ for word in $(cat /proc/cmdline); do
   weft.root=*) root=${word#*=} ;;
   weft.modules=*) modules=${word#*=} ;;
   weft.tools=*) tools=${word#*=} ;;
-  weft.files=*) files=$(cat "${word#*=}") ;;
+  weft.work=*) work=${word#*=} ;;
   weft.counting=*) counting=${word#*=} ;;
   esac
 done
@@ -30,9 +30,10 @@ export NODE_COMPILE_CACHE=/tmp/compiled GOGC=400 NODE_OPTIONS=--v8-pool-size=0
 # The clock of a guest that counts instructions is as slow as its processor.
 [ -n "$counting" ] || export WEFT_LAB_PATIENCE=10
 cd "$root" || exit
+cp -RP --remove-destination "$work/bundles/links/test" .
 echo "The kernel is up: Linux $(uname -r), $(nft --version), $(ip -V)"
 failed=0
-for file in $files; do
+for file in $(cat "$work/files.txt"); do
   SECONDS=0
   if [[ $file != *.test.ts ]]; then
     node --disable-warning=ExperimentalWarning "$file" || failed=$((failed + 1))
@@ -46,6 +47,12 @@ for file in $files; do
     sed -n '/failing tests:/,$p' /tmp/output | grep -vE '^$|^test at |^✖ .*[^)]$|did not finish before its parent' | head -n 300
   fi
 done
+# The kernel reports a device that it cannot free after ten seconds.
+[ -n "$counting" ] || sleep 12
+if dmesg | grep -E 'waiting for .* to become free|WARNING: CPU|BUG:'; then
+  failed=$((failed + 1))
+  echo "FAILED  the kernel has reported the faults above"
+fi
 echo "All is done: $failed failed"
 echo o >/proc/sysrq-trigger
 sleep 60

@@ -67,11 +67,12 @@ run_on() {
   fi
   # The kernel's command line is too short for all names.
   echo "$files" >files.txt
+  "$root/node_modules/.bin/node" "$here/bundle.ts" bundles
   echo "Starting $package"
   qemu-system-x86_64 -machine q35 -accel tcg,thread=single,tb-size=1024 -smp 1 "${processor[@]}" -m 6G \
     -no-reboot -display none -serial stdio -monitor none \
     -kernel "$work/$package"/boot/vmlinuz-* -initrd initrd.gz \
-    -append "console=ttyS0 quiet panic=-1 $options weft.root=$root weft.modules=$work/$package weft.tools=$tools weft.files=$PWD/files.txt weft.counting=${COUNTING:-}" \
+    -append "console=ttyS0 quiet panic=-1 $options weft.root=$root weft.modules=$work/$package weft.tools=$tools weft.work=$PWD weft.counting=${COUNTING:-}" \
     -fsdev "local,id=files,path=/,security_model=none,readonly=on,multidevs=remap" \
     -device virtio-9p-pci,fsdev=files,mount_tag=files </dev/null | tee output.txt | sed -un '/^| /d; /The kernel is up/,/All is done/p'
   grep -q "All is done: 0 failed" output.txt

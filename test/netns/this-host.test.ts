@@ -1,12 +1,13 @@
 /** The reader of the host's addresses and routes, on the real kernel and without privileges. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
+import { join } from "node:path";
 import { test } from "node:test";
 import { promisify } from "node:util";
 import type { HostRoute, ListedAddress } from "../../src/kernel/routes/network-objects.ts";
 import { whyNot } from "./datapath/lab.ts";
 
-const sourceOf = (file: string) => JSON.stringify(import.meta.resolve(`../../src/${file}`));
+const sourceOf = (file: string) => JSON.stringify(join(import.meta.dirname, "../../src", file));
 
 const SETUP = [
   "link add eth0 type veth peer name büro",
