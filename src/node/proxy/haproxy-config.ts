@@ -86,6 +86,8 @@ function globals(directory: string): string {
   tune.maxrewrite ${REWRITE_BYTES + HEADER_BYTES_MAX}
   tune.h2.initial-window-size ${UPLOAD_WINDOW_BYTES}
   tune.http.maxhdr 256
+  # This cache would grow by a megabyte for each thread. The maps are trees, and need none.
+  tune.pattern.cache-size 0
   ssl-default-bind-options ssl-min-ver TLSv1.2
   ssl-default-bind-ciphers ECDHE+AESGCM:ECDHE+CHACHA20
   ssl-load-extra-files none
