@@ -23,9 +23,13 @@ const IN_THE_LAB = {
   '[CMD, sleep, "5"]': `[CMD, node, -e, "${HAS_ROUTE}"] # new\n      interval: 5s # new\n      retries: 100`,
 };
 
+/** With this many kept connections to each port, some request would cross the close of an idle one. */
+const KEPT = 12;
+
 /** Asks each node over HTTP and HTTPS until a file exists, and prints the different answers. It repeats no request. */
 const CLIENT = `const [file, kept, ...nodes] = process.argv.slice(1), answers = new Set();
-for (const host of nodes) for (const { Agent, get } of [require("http"), require("https")]) {
+const hosts = nodes.flatMap((node) => Array(kept === "kept" ? ${KEPT} : 1).fill(node));
+for (const host of hosts) for (const { Agent, get } of [require("http"), require("https")]) {
   const options = { host, agent: new Agent({ keepAlive: kept === "kept" }), headers: { host: "${NAME}" }, rejectUnauthorized: false };
   const next = (answer) => answers.add(answer) && !require("fs").existsSync(file) && setTimeout(ask, 100);
   const ask = () => get({ ...options, signal: AbortSignal.timeout(90000) }, async (response) => {
