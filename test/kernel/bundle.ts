@@ -12,7 +12,7 @@ const directory = resolve(process.argv[2] ?? "bundles");
 const PATTERNS = ["test/netns/**/*.ts", "test/kernel/*.test.ts", "test/support/kept/*.ts"];
 const sources = globSync(PATTERNS, { cwd: REPOSITORY });
 
-/** Modules find other files by their own place in the sources. Those that ask for `main` are only imported here. */
+/** Modules find other files by their own place in the sources. No module that asks for `main` is a program here. */
 const sourcePlaces: Plugin = {
   name: "source-places",
   setup({ onLoad }) {
