@@ -5,7 +5,7 @@ import { tracesOf } from "../../test/support/traces.ts";
 
 export interface Gauge {
   readonly name: string;
-  readonly unit: "bytes" | "count";
+  readonly unit: "bytes" | "count" | "objects";
   readonly value: number;
 }
 
@@ -31,10 +31,12 @@ export async function gaugesOf(host: Host): Promise<readonly Gauge[]> {
 async function ofWeft(host: Host, program: string): Promise<readonly Gauge[]> {
   const heap = (await get(host.path(`/run/heap-${program}.sock`), "/")) as {
     pid: number;
+    objects: number;
     data: number;
     code: number;
   };
   return [
+    { name: `${program}: heap, objects`, unit: "objects", value: heap.objects },
     bytes(`${program}: heap, data`, [heap.data]),
     bytes(`${program}: heap, code`, [heap.code]),
     ...(await ofProcesses(host, program, [`${heap.pid}`])),

@@ -11,3 +11,28 @@ test("a gauge grows if its last third is above its second, whatever the first wa
   assert.match(table, /leak +501 +502 +503 +YES/);
   assert.match(table, /cache +1 KiB +2 KiB +2 KiB +no/);
 });
+
+test("a count that varies grows only beyond its earlier readings", () => {
+  const readings = {
+    varies: [9, 9, 9, 5, 5, 7, 7, 7, 5],
+    leaks: [5, 5, 5, 5, 5, 7, 8, 8, 5],
+  };
+  const rounds = readings.varies.map((_, at) =>
+    Object.entries(readings).map(
+      ([name, values]) => ({ name, unit: "count", value: values[at] ?? 0 }) as const,
+    ),
+  );
+  const table = renderWear({ starts: 45, rounds });
+  assert.match(table, /varies +9 +5 +7 +no/);
+  assert.match(table, /leaks +5 +5 +8 +YES/);
+});
+
+test("a heap grows if it keeps one object for each stack", () => {
+  const rounds = [1, 2, 3].map((third) => [
+    { name: "level", unit: "objects", value: 100_000 + 30 * third } as const,
+    { name: "leak", unit: "objects", value: 100_000 + 200 * third } as const,
+  ]);
+  const table = renderWear({ starts: 3_000, rounds });
+  assert.match(table, /level .* no/);
+  assert.match(table, /leak .* YES/);
+});

@@ -4,8 +4,16 @@ import { renderTable } from "../table.ts";
 import type { Gauge } from "./gauges.ts";
 import type { WearReport } from "./wear.ts";
 
-/** Sizes vary by this share without a leak. Counts must not rise at all. */
-const NOISE = { bytes: 0.01, count: 0 };
+/** Without a leak, a heap has up to this many more objects. One object for each stack would be twice as many. */
+const OBJECTS_NOISE = 100;
+
+/** The highest median of the last third that is no growth, from the readings of the second third. */
+const LIMITS: Readonly<Record<Gauge["unit"], (second: readonly number[]) => number>> = {
+  bytes: (second) => median(second) * 1.01,
+  objects: (second) => median(second) + OBJECTS_NOISE,
+  // Some files and sockets exist for a while after their task.
+  count: (second) => Math.max(...second),
+};
 
 export function renderWear({ starts, rounds }: WearReport): string {
   const columns = [
@@ -21,9 +29,9 @@ function rowOf(readings: readonly Gauge[]): readonly string[] {
   const { name, unit } = readings[0] as Gauge;
   const values = readings.map(({ value }) => value);
   const size = values.length / 3;
-  const third = (index: number) => median(values.slice(index * size, (index + 1) * size));
+  const third = (index: number) => values.slice(index * size, (index + 1) * size);
   const shown = (value: number) =>
     unit === "bytes" ? `${Math.round(value / 1_024)} KiB` : `${value}`;
-  const grows = third(2) > third(1) * (1 + NOISE[unit]);
-  return [name, ...[0, 1, 2].map(third).map(shown), grows ? "YES" : "no"];
+  const grows = median(third(2)) > LIMITS[unit](third(1));
+  return [name, ...[0, 1, 2].map((index) => shown(median(third(index)))), grows ? "YES" : "no"];
 }
