@@ -41,6 +41,7 @@ for (const hook of ["newest", "none"] as const) {
       for (const address of FLOATING) await floating.moves.hold(hosts[0], address);
     });
     afterEach(async () => {
+      await clients.endStreams();
       await clients.close();
       // Otherwise conntrack would change the port of a later flow that happens to meet an old entry.
       for (const host of hosts) await host.run("sh", "-c", FORGET_UDP);
