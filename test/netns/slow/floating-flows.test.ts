@@ -154,6 +154,23 @@ for (const hook of ["newest", "none"] as const) {
       assert.deepEqual(new Set(outcomes).difference(new Set(["alive"])), new Set(["changed"]));
     });
 
+    it("answers the source ports of moved UDP flows when a death brings the address back", async () => {
+      const flows = flowsTo(FLOATING, PORT, 30, ["datagrams"]).map((flow, index) => ({
+        ...flow,
+        from: 42_000 + index,
+      }));
+      await clients.open(flows);
+      await move(1);
+      await clients.close();
+      for (const host of hosts) await host.run("sh", "-c", FORGET_UDP);
+      const [from, to, third] = hosts;
+      hosts = [to, third, from];
+      await floating.moves.failOver(from, to);
+      await floating.moves.reconnect(from);
+      const tasks = (await clients.open(flows)).map(({ task }) => task);
+      assert.deepEqual(new Set(tasks), new Set(Object.values(TASK_OF)));
+    });
+
     it("resets the TCP connections at a dead holder's own address when it returns", async () => {
       const [from, to, third] = hosts;
       await clients.open(idleFlows(await floating.newClientAddress(), from.node.underlayAddress));
@@ -225,6 +242,8 @@ for (const hook of ["newest", "none"] as const) {
     });
 
     it("leaves nothing behind after a reset, not even the copy on lo of version 0.3.0", async () => {
+      await openToAllTasks();
+      await move(1);
       await hosts[1].run("nft", TABLES_OF_0_3_0);
       await hosts[1].run("ip", "address", "add", `${FLOATING[0]}/32`, "dev", "lo", "scope", "host");
       for (const host of hosts) {

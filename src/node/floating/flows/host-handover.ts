@@ -76,6 +76,11 @@ export class HostHandover implements FlowHandover {
     const taken = this.#unplanned.get(address);
     this.#unplanned.delete(address);
     if (taken !== undefined && taken.from === holder) await taken.undo();
+    const self = this.#self()?.index;
+    if (self === undefined) return;
+    await this.#tables
+      .endHandoverTo(self, address)
+      .catch((error: unknown) => this.#warn(address, error));
   }
 
   async #takeOver(

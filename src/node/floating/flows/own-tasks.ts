@@ -22,11 +22,15 @@ export interface HandoverHere {
 
 /** Returns the flows that the dead holder has forwarded here, and prepares them. */
 export async function listZone(here: HandoverHere): Promise<readonly MovingFlow[]> {
-  const entries = await listEntries(here.handover.address);
-  const flows = listOfZone(entries, here.mesh, here.handover);
-  if (flows.length === 0) return flows;
+  const { handover, mesh, tables } = here;
+  const entries = await listEntries(handover.address);
+  const flows = listOfZone(entries, mesh, handover);
+  if (flows.length === 0) {
+    await tables.endHandoverTo(handover.from, handover.address);
+    return flows;
+  }
   await prepareWith(entries, here, flows);
-  await here.tables.assign(here.handover, "dead", macsOf(here, [here.handover.from]));
+  await tables.assign(handover, "dead", macsOf(here, [handover.from]));
   return flows;
 }
 
