@@ -5,7 +5,7 @@ import { tracesOf } from "../../test/support/traces.ts";
 
 export interface Gauge {
   readonly name: string;
-  readonly unit: "bytes" | "count" | "objects";
+  readonly unit: "bytes" | "count";
   readonly value: number;
 }
 
@@ -36,7 +36,7 @@ async function ofWeft(host: Host, program: string): Promise<readonly Gauge[]> {
     code: number;
   };
   return [
-    { name: `${program}: heap, objects`, unit: "objects", value: heap.objects },
+    { name: `${program}: heap, objects`, unit: "count", value: heap.objects },
     bytes(`${program}: heap, data`, [heap.data]),
     bytes(`${program}: heap, code`, [heap.code]),
     ...(await ofProcesses(host, program, [`${heap.pid}`])),

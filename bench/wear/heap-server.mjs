@@ -9,12 +9,12 @@ const OF_CODE = /^(code|trusted)_/;
 const program = process.argv[2];
 if (isMainThread && ["daemon", "keeper"].includes(program)) {
   const server = createServer((_request, response) => {
+    // This begins with V8's most thorough collection, which also discards compiled code.
     const objects = queryObjects(Object, { format: "count" });
     // The second collection waits until the first one has freed its buffers.
     globalThis.gc();
     globalThis.gc();
     const { heapUsed, external } = process.memoryUsage();
-    // V8 compiles a function again when it has run often. So rare work adds code for hours, up to the program's size.
     const code = getHeapSpaceStatistics()
       .filter(({ space_name }) => OF_CODE.test(space_name))
       .reduce((sum, { space_used_size }) => sum + space_used_size, 0);

@@ -26,13 +26,3 @@ test("a count that varies grows only beyond its earlier readings", () => {
   assert.match(table, /varies +9 +5 +7 +no/);
   assert.match(table, /leaks +5 +5 +8 +YES/);
 });
-
-test("a heap grows if it keeps one object for each stack", () => {
-  const rounds = [1, 2, 3].map((third) => [
-    { name: "level", unit: "objects", value: 100_000 + 30 * third } as const,
-    { name: "leak", unit: "objects", value: 100_000 + 200 * third } as const,
-  ]);
-  const table = renderWear({ starts: 3_000, rounds });
-  assert.match(table, /level .* no/);
-  assert.match(table, /leak .* YES/);
-});

@@ -4,14 +4,10 @@ import { renderTable } from "../table.ts";
 import type { Gauge } from "./gauges.ts";
 import type { WearReport } from "./wear.ts";
 
-/** Without a leak, a heap has up to this many more objects. One object for each stack would be twice as many. */
-const OBJECTS_NOISE = 100;
-
 /** The highest median of the last third that is no growth, from the readings of the second third. */
 const LIMITS: Readonly<Record<Gauge["unit"], (second: readonly number[]) => number>> = {
   bytes: (second) => median(second) * 1.01,
-  objects: (second) => median(second) + OBJECTS_NOISE,
-  // Some files and sockets exist for a while after their task.
+  // Some files, sockets and objects exist for a while after their task.
   count: (second) => Math.max(...second),
 };
 
