@@ -7,6 +7,7 @@ import { after, before, describe, it } from "node:test";
 import { until } from "../../../src/lab/until.ts";
 import type { MeshView } from "../../../src/node/datapath/desired/mesh-view.ts";
 import type { MeshNode } from "../../../src/shared/mesh/mesh.ts";
+import { noFastPath } from "../../support/kernel-release.ts";
 import { CLIENT, type Host, inNamespace, Lab, lan6, type Place, whyNot } from "../datapath/lab.ts";
 import { Mesh } from "../datapath/mesh.ts";
 import { Overlays } from "../datapath/overlays.ts";
@@ -84,11 +85,13 @@ describe("hosts behind NAT", { skip: whyNot() }, () => {
     assert.equal(await overlays.place("x2").call({ call: "echo", ...ask, bytes: BYTES }), BYTES);
   });
 
-  it("carry a datagram that is too long for the other site's container", async () => {
+  it("carry a datagram that is too long for the other site's container", {
+    skip: noFastPath(),
+  }, async () => {
     const longest = { protocol: "udp", address: "10.0.1.13", port: 80, bytes: 1422 } as const;
     const [sender, host] = [overlays.place("x2"), lab.host("h2")];
     assert.equal(await sender.ask(longest), "y3 10.0.1.12");
-    // With an IPsec policy the VXLAN device sends the datagram, as it always does before Linux 6.2.
+    // With an IPsec policy the VXLAN device sends the datagram, as it always does on Linux 6.1.
     const policy = ["src", "203.0.113.1", "dst", "203.0.113.2", "dir", "out"];
     await host.run("ip", "xfrm", "policy", "add", ...policy);
     try {
