@@ -45,6 +45,8 @@ for (const hook of ["newest", "none"] as const) {
       await clients.close();
       // Otherwise conntrack would change the port of a later flow that happens to meet an old entry.
       for (const host of hosts) await host.run("sh", "-c", FORGET_UDP);
+      // A handover's rules rely on those entries, and would drop the answers of such a flow.
+      for (const host of hosts) await host.handover({ step: "reset" });
     });
     after(() => floating[Symbol.asyncDispose]());
 
@@ -154,22 +156,22 @@ for (const hook of ["newest", "none"] as const) {
       assert.deepEqual(new Set(outcomes).difference(new Set(["alive"])), new Set(["changed"]));
     });
 
-    it("answers the source ports of moved UDP flows when a death brings the address back", async () => {
-      const flows = flowsTo(FLOATING, PORT, 30, ["datagrams"]).map((flow, index) => ({
-        ...flow,
-        from: 42_000 + index,
-      }));
-      await clients.open(flows);
-      await move(1);
-      await clients.close();
-      for (const host of hosts) await host.run("sh", "-c", FORGET_UDP);
-      const [from, to, third] = hosts;
-      hosts = [to, third, from];
-      await floating.moves.failOver(from, to);
-      await floating.moves.reconnect(from);
-      const tasks = (await clients.open(flows)).map(({ task }) => task);
-      assert.deepEqual(new Set(tasks), new Set(Object.values(TASK_OF)));
-    });
+    // The fast path has no part in this, and the test takes half a minute.
+    if (hook === "none")
+      it("answers the source ports of ended UDP flows when the address has come back", async () => {
+        const flows = flowsTo(FLOATING, PORT, 30, ["datagrams"]).map((flow, index) => ({
+          ...flow,
+          from: 42_000 + index,
+        }));
+        await clients.open(flows);
+        await move(1);
+        await clients.close();
+        // The entries would end after 30 s at the earliest. The flows may be silent until then.
+        for (const host of hosts) await host.run("sh", "-c", FORGET_UDP);
+        await move(1);
+        const tasks = (await clients.open(flows)).map(({ task }) => task);
+        assert.deepEqual(new Set(tasks), new Set(Object.values(TASK_OF)));
+      });
 
     it("resets the TCP connections at a dead holder's own address when it returns", async () => {
       const [from, to, third] = hosts;

@@ -76,11 +76,6 @@ export class HostHandover implements FlowHandover {
     const taken = this.#unplanned.get(address);
     this.#unplanned.delete(address);
     if (taken !== undefined && taken.from === holder) await taken.undo();
-    const self = this.#self()?.index;
-    if (self === undefined) return;
-    await this.#tables
-      .endHandoverTo(self, address)
-      .catch((error: unknown) => this.#warn(address, error));
   }
 
   async #takeOver(
@@ -120,7 +115,7 @@ export class HostHandover implements FlowHandover {
     }
   }
 
-  async #answer({ kind, handover, flows, ticket }: Request): Promise<Answer> {
+  async #answer({ kind, handover, flows, ticket, isPlanned }: Request): Promise<Answer> {
     const here = this.#here(handover);
     if (handover.to !== here.self.index) this.#unplanned.delete(handover.address);
     switch (kind) {
@@ -135,7 +130,7 @@ export class HostHandover implements FlowHandover {
         await prepare(here, flows);
         return EMPTY_ANSWER;
       case "move":
-        await move(here, flows);
+        await move(here, flows, isPlanned === true);
         return EMPTY_ANSWER;
       case "end":
         await this.#oldHolder.end(here, ticket);

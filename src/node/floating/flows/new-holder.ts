@@ -34,6 +34,8 @@ export class NewHolder {
   /** The moves that have begun after a death. They never reject. */
   readonly #moves: Promise<void>[] = [];
   #isReleased = false;
+  /** Whether the old holder has answered `list`. */
+  #isPlanned = false;
 
   constructor(components: NewHolderComponents, here: HandoverHere) {
     this.#components = components;
@@ -45,6 +47,7 @@ export class NewHolder {
   async takeOver(isPlanned: boolean, hold: () => Promise<void>): Promise<void> {
     const { address, from } = this.#here.handover;
     const first = isPlanned ? await this.#ask(from, "list") : undefined;
+    this.#isPlanned = first !== undefined;
     try {
       await (first === undefined ? this.#afterDeath(hold) : this.#asPlanned(first, hold));
     } finally {
@@ -208,7 +211,8 @@ export class NewHolder {
     const { handover, mesh } = this.#here;
     const node = mesh.nodes.find((one) => one.index === index);
     if (node === undefined) return undefined;
-    const request = () => this.#components.ask(node, { kind, handover, flows, ticket });
+    const isPlanned = this.#isPlanned;
+    const request = () => this.#components.ask(node, { kind, handover, flows, ticket, isPlanned });
     return await this.#attempt(request, { node: node.nodeID, request: kind });
   }
 

@@ -10,6 +10,7 @@ import { macOf } from "../../../shared/mesh/overlay-links.ts";
 import { listOfZone } from "./lists.ts";
 import type { Handover, MovingFlow } from "./messages.ts";
 import { NodeEntries } from "./replacements.ts";
+import { LATE_PACKETS_S, MOVE_S } from "./rules.ts";
 import type { HandoverTables } from "./tables.ts";
 
 /** A handover as one node sees it. */
@@ -22,15 +23,11 @@ export interface HandoverHere {
 
 /** Returns the flows that the dead holder has forwarded here, and prepares them. */
 export async function listZone(here: HandoverHere): Promise<readonly MovingFlow[]> {
-  const { handover, mesh, tables } = here;
-  const entries = await listEntries(handover.address);
-  const flows = listOfZone(entries, mesh, handover);
-  if (flows.length === 0) {
-    await tables.endHandoverTo(handover.from, handover.address);
-    return flows;
-  }
+  const entries = await listEntries(here.handover.address);
+  const flows = listOfZone(entries, here.mesh, here.handover);
+  if (flows.length === 0) return flows;
   await prepareWith(entries, here, flows);
-  await tables.assign(handover, "dead", macsOf(here, [handover.from]));
+  await here.tables.assign(here.handover, "dead", macsOf(here, [here.handover.from]));
   return flows;
 }
 
@@ -40,14 +37,21 @@ export async function prepare(here: HandoverHere, flows: readonly MovingFlow[]):
 }
 
 /** From here on, replies return through the new holder. Late packets from the old one still arrive. */
-export async function move(here: HandoverHere, flows: readonly MovingFlow[]): Promise<void> {
+export async function move(
+  here: HandoverHere,
+  flows: readonly MovingFlow[],
+  isPlanned: boolean,
+): Promise<void> {
   const { handover, self, tables } = here;
   // The new holder has replaced the entries of its own tasks.
   if (self.index !== handover.to) {
     const entries = new NodeEntries(await listEntries(handover.address), handover, self.index);
     await replaceEntries(entries.rezoning(flows));
   }
-  await tables.assign(handover, "senders", macsOf(here, [handover.from]));
+  // A holder that only seems dead keeps sending until the move is undone.
+  const timeoutS = isPlanned ? LATE_PACKETS_S : MOVE_S;
+  const senders = macsOf(here, [handover.from]).map((mac) => `${mac} timeout ${timeoutS}s`);
+  await tables.assign(handover, "senders", senders);
 }
 
 async function prepareWith(

@@ -10,6 +10,11 @@ import { FLOWS_MAX, type MovingFlow } from "./messages.ts";
 
 /** A handover's rules end after this time. It includes the time of the user's program in a cloud. */
 export const MOVE_S = 120;
+/**
+ * After a planned move, the old holder's requests skip conntrack this long. That holder forwards late packets for 15 s.
+ * The time must not outlast a UDP flow's entry, or the flow's answers would be dropped if the address came back.
+ */
+export const LATE_PACKETS_S = 30;
 /** The element of `guarded` for TCP. */
 export const GUARD_TCP = `tcp timeout ${MOVE_S}s`;
 /** Elements in one transaction. In a user namespace, a longer one would not fit into the socket's buffer. */
