@@ -15,8 +15,8 @@ const sources = globSync(PATTERNS, { cwd: REPOSITORY });
 /** Modules find other files by their own place in the sources. No module that asks for `main` is a program here. */
 const sourcePlaces: Plugin = {
   name: "source-places",
-  setup({ onLoad }) {
-    onLoad({ filter: /\.ts$/ }, ({ path }) => {
+  setup(bundler) {
+    bundler.onLoad({ filter: /\.ts$/ }, ({ path }) => {
       const meta = {
         url: pathToFileURL(path),
         dirname: dirname(path),
@@ -37,8 +37,8 @@ const sourcePlaces: Plugin = {
 /** A process can configure Koffi only once, also if it imports further modules from the sources. */
 const oneKoffi: Plugin = {
   name: "one-koffi",
-  setup({ onResolve }) {
-    onResolve({ filter: /\/koffi\.ts$/ }, ({ path, resolveDir }) => ({
+  setup(bundler) {
+    bundler.onResolve({ filter: /\/koffi\.ts$/ }, ({ path, resolveDir }) => ({
       path: resolve(resolveDir, path),
       external: true,
     }));
