@@ -68,7 +68,8 @@ describe("pending events", () => {
 
   it("keep a tunnel's forwarding entry when the kernel repeats it without its host", () => {
     const mac = "02:42:0a:ff:00:03";
-    const bare = { kind: "fdb", device: "weft0", mac, isStatic: false, ...FOREIGN } as const;
+    const entry = { device: "weft0", mac, isStatic: false, master: undefined, to: undefined };
+    const bare = { kind: "fdb", ...entry, ...FOREIGN } as const;
     const added = { ...bare, to: "192.0.2.2" };
     assert.deepEqual(dueOf(added, bare), [added]);
     const deleted = { ...added, isDeleted: true };
