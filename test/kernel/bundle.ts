@@ -12,7 +12,7 @@ const directory = resolve(process.argv[2] ?? "bundles");
 const PATTERNS = ["test/netns/**/*.ts", "test/kernel/*.test.ts", "test/support/kept/*.ts"];
 const sources = globSync(PATTERNS, { cwd: REPOSITORY });
 
-/** Modules find other files by their own place in the sources. No module that asks for `main` is a program here. */
+/** Modules find other files by their own place in the sources. The kernel tests only import the modules that read `main`. */
 const sourcePlaces: Plugin = {
   name: "source-places",
   setup(bundler) {

@@ -23,7 +23,7 @@ const IN_THE_LAB = {
   '[CMD, sleep, "5"]': `[CMD, node, -e, "${HAS_ROUTE}"] # new\n      interval: 5s # new\n      retries: 100`,
 };
 
-/** With this many kept connections to each port, some request would cross the close of an idle one. */
+/** Kept connections to each port of a node. Several make it likelier that a request meets the close of an idle one. */
 const KEPT = 12;
 
 /** Asks each node over HTTP and HTTPS until a file exists, and prints the different answers. It repeats no request. */
