@@ -34,6 +34,11 @@ export const systemClock: Clock = {
   },
 };
 
+/** Keeps the process alive until it is disposed. Otherwise a process that awaits only the clock's timers would exit. */
+export function keepProcessAlive(): Disposable {
+  return setInterval(() => {}, TIMEOUT_MS_MAX);
+}
+
 /** Resolves after `delayMs`, or rejects with the signal's reason if it is aborted first. */
 export function delay(clock: Clock, name: string, delayMs: number, signal?: AbortSignal) {
   return new Promise<void>((resolve, reject) => {

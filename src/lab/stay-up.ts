@@ -1,6 +1,6 @@
 /** Waits for Ctrl-C. A pending promise alone does not keep a process alive. */
 
-const FOREVER_MS = 2_147_483_647;
+import { keepProcessAlive } from "../base/clock.ts";
 
 /** Fires at the next SIGINT or SIGTERM. */
 export function interruption(): AbortSignal {
@@ -13,7 +13,6 @@ export function interruption(): AbortSignal {
 /** Keeps the process alive until the signal fires. */
 export async function stayUp(signal: AbortSignal): Promise<void> {
   if (signal.aborted) return;
-  const alive = setInterval(() => {}, FOREVER_MS);
+  using _alive = keepProcessAlive();
   await new Promise((resolve) => signal.addEventListener("abort", resolve, { once: true }));
-  clearInterval(alive);
 }

@@ -95,8 +95,6 @@ export const importCommand: Command = {
       signal: abort.signal,
       print: (line: string) => void process.stdout.write(`${line}\n`),
     };
-    // The clock's timers do not keep a process running, and most of an import is waiting.
-    using _ = keptRunning();
     if (action === "copy" && first !== undefined && names.length === 1) {
       const { copyStep } = await import("../import/copy-step.ts");
       return await copyStep(first, options, context);
@@ -126,8 +124,3 @@ export const importCommand: Command = {
     throw new UsageError("expected 'copy SOURCE', 'host ADDRESS' or 'start NAME...'");
   },
 };
-
-function keptRunning(): Disposable {
-  const timer = setInterval(() => {}, 60_000);
-  return { [Symbol.dispose]: () => clearInterval(timer) };
-}

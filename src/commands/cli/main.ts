@@ -2,6 +2,7 @@
 
 import { writeFileSync } from "node:fs";
 import { AssertionFault } from "../../base/assert.ts";
+import { keepProcessAlive } from "../../base/clock.ts";
 import { explainedFailure, fileFailure } from "../../base/disk/files.ts";
 import { messageOf } from "../../base/errors.ts";
 import { closest } from "../../base/text/typos.ts";
@@ -62,6 +63,7 @@ async function runCommand(name: string, words: readonly string[]): Promise<numbe
   try {
     refuseMistypedOperand(name, command, words);
     for (const warning of unusedFlagWarnings(name, command, words)) warnOnce(warning);
+    using _alive = keepProcessAlive();
     return await command.run(words, loadCommands);
   } catch (error) {
     if (error instanceof AssertionFault) throw error;

@@ -1,5 +1,5 @@
 /** `weft volume move` */
-import { systemClock, TIMEOUT_MS_MAX } from "../../../base/clock.ts";
+import { systemClock } from "../../../base/clock.ts";
 import { messageOf } from "../../../base/errors.ts";
 import { IDENTITY_NAME, type MovableAnswer } from "../../../daemon/api/weft/volumes/move-answer.ts";
 import { placeholderCertificate } from "../../../node/proxy/placeholder-certificate.ts";
@@ -27,8 +27,6 @@ export async function runMove(operands: readonly string[], options: MoveOptions)
   const client = new EngineClient({ socketPath: socketPathOf(host) });
   using cleanup = new DisposableStack();
   cleanup.defer(() => client.close());
-  // The clock's timers do not keep the process alive.
-  cleanup.use(setInterval(() => {}, TIMEOUT_MS_MAX));
   const Pin = image === undefined ? await rsyncImage(client) : undefined;
   // Nodes look a name up in a registry, but never an ID.
   const request = { From, To: operands.at(-1), Image: image ?? Pin?.id ?? "", Pin };
