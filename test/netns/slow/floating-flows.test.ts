@@ -6,7 +6,7 @@ import type { FlowReport } from "../../support/kept/client.ts";
 import { FLOW_KINDS, type FlowKind } from "../../support/kept/flows.ts";
 import { broken, flowsTo, type KeptClients } from "../../support/kept/kept-clients.ts";
 import { noFastPath } from "../../support/kernel-release.ts";
-import { type Host, whyNot } from "../datapath/lab.ts";
+import { CLIENT, type Host, whyNot } from "../datapath/lab.ts";
 import { FloatingLab, PORT } from "../floating/floating-lab.ts";
 import { FLOATING, type MoveHooks } from "../floating/moves.ts";
 
@@ -79,6 +79,22 @@ for (const hook of ["newest", "none"] as const) {
       };
       await move(1, { whenBothHold });
       await survive();
+    });
+
+    it("stays with the new holder if the old one asks for a client's MAC address", async () => {
+      const [from] = hosts;
+      const whenBothHold = async (address: string) => {
+        if (address !== FLOATING[0]) return;
+        const learned = async () =>
+          /lladdr \S+/.exec(await floating.moves.onClient("ip", "neighbour", "show", address))?.[0];
+        const announced = await learned();
+        await from.run("ip", "neighbour", "flush", CLIENT);
+        // The answer goes to the new holder, so ping exits with status 1.
+        await from.run("sh", "-c", `ping -c 1 -W 1 -I ${address} ${CLIENT} || [ $? = 1 ]`);
+        assert.match(await from.run("ip", "neighbour", "show", CLIENT), /lladdr/);
+        assert.equal(await learned(), announced);
+      };
+      await move(1, { whenBothHold });
     });
 
     it("keeps the flows to other nodes' tasks when the holder dies, twice, and in a planned move after that", async () => {

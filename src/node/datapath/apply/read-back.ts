@@ -16,6 +16,7 @@ import {
 import {
   acceptRA,
   disableIPv6,
+  SYSCTL_ARP_SENDER,
   SYSCTL_COUNT_FLOWS,
   SYSCTL_IP_FORWARD,
   SYSCTL_IP6_FORWARD,
@@ -49,6 +50,7 @@ export async function readKernel(nft: HostNft): Promise<KernelReading> {
     SYSCTL_COUNT_FLOWS,
     SYSCTL_LIBERAL,
     SYSCTL_SCTP_CLOSED,
+    SYSCTL_ARP_SENDER,
     ...[...host.links].filter(isOurs).flatMap(settingsOf),
     ...[...host.links].filter(isUplinkName).map(acceptRA),
   ]);

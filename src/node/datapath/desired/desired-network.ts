@@ -12,6 +12,7 @@ import type { HostFacts } from "./host-facts.ts";
 import {
   acceptRA,
   disableIPv6,
+  SYSCTL_ARP_SENDER,
   SYSCTL_COUNT_FLOWS,
   SYSCTL_IP_FORWARD,
   SYSCTL_IP6_FORWARD,
@@ -210,13 +211,17 @@ const LOOSE = "2";
  * - route_localnet: 127.0.0.1 can be a client.
  * - sctp_timeout_closed: a client that connects again from the same port reaches its last task for so long, also if that
  *   one stops.
+ * - arp_announce: without it, the ARP request for a reply names the floating address as its sender. A node that returns
+ *   from a cut would so draw the clients from the real holder.
  * - accept_ra: a host that forwards IPv6 ignores router advertisements unless this is 2. It must be set before
  *   forwarding, which would remove the default routes.
  */
 function sysctls(view: MeshView, facts: HostFacts): Map<string, string> {
   const ports = [...view.services.flatMap(({ ports }) => ports), ...view.hostPorts];
   const hasSCTP = ports.some(({ protocol }) => protocol === "sctp");
+  const hasFloating = view.services.some(({ floating }) => floating !== undefined);
   const settings: [string, string][] = [
+    ...(hasFloating ? [[SYSCTL_ARP_SENDER, "2"] satisfies [string, string]] : []),
     ...(hasSCTP && facts.knowsSCTP ? [[SYSCTL_SCTP_CLOSED, "1"] satisfies [string, string]] : []),
     ...(facts.canCount ? [[SYSCTL_COUNT_FLOWS, "1"] satisfies [string, string]] : []),
     ...(facts.isOffloading ? [[SYSCTL_LIBERAL, "1"] satisfies [string, string]] : []),

@@ -56,6 +56,9 @@ export const SYSCTL_LIBERAL = "net/netfilter/nf_conntrack_tcp_be_liberal";
 /** Seconds for which conntrack keeps a closed SCTP association. */
 export const SYSCTL_SCTP_CLOSED = "net/netfilter/nf_conntrack_sctp_timeout_closed";
 
+/** Selects the sender's address in the kernel's ARP requests. */
+export const SYSCTL_ARP_SENDER = "net/ipv4/conf/all/arp_announce";
+
 export function disableIPv6(link: string): string {
   return `net/ipv6/conf/${link}/disable_ipv6`;
 }

@@ -7,6 +7,7 @@ import { readSysctl, writeSysctl } from "../../../kernel/system/sysctl.ts";
 import {
   type HostFacts,
   linkOfAcceptRA,
+  SYSCTL_ARP_SENDER,
   SYSCTL_COUNT_FLOWS,
   SYSCTL_IP_FORWARD,
   SYSCTL_IP6_FORWARD,
@@ -23,6 +24,7 @@ const OF_THE_HOST = [
   SYSCTL_COUNT_FLOWS,
   SYSCTL_LIBERAL,
   SYSCTL_SCTP_CLOSED,
+  SYSCTL_ARP_SENDER,
 ];
 const IS_THE_HOSTS = new RegExp(`^(${OF_THE_HOST.join("|")}|.*/accept_ra)$`);
 

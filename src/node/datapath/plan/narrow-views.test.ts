@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as fc from "fast-check";
 import { desired, desiredWithoutFixedRules } from "../desired/desired.ts";
+import { SYSCTL_ARP_SENDER } from "../desired/host-facts.ts";
 import type { MeshView } from "../desired/mesh-view.ts";
 import {
   anyView,
@@ -128,6 +129,15 @@ test("the chains and the setting of SCTP stay while any service needs them", () 
   assertSamePlan(more, few);
   const { after } = narrowed(few, makeView({ services: [...staying, makeService(8080)] }));
   assert.deepEqual(stateOf(after).network.sysctls, stateOf(few).network.sysctls);
+});
+
+test("the setting for floating addresses stays while any service has one", () => {
+  const floating = makeService(1, { floating: ["192.168.99.50"] });
+  const before = makeView({ services: [floating] });
+  assertSamePlan(makeView({ services: [] }), before);
+  const { after } = narrowed(before, makeView({ services: [floating, makeService(8080)] }));
+  const setting = (view: MeshView) => stateOf(view).network.sysctls.get(SYSCTL_ARP_SENDER);
+  assert.deepEqual([after, makeView()].map(setting), ["2", undefined]);
 });
 
 test("also when all that is new of an endpoint is that it may never answer", () => {

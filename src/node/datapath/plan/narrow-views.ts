@@ -49,9 +49,8 @@ export function narrow(
   // Tasks with host ports are also endpoints of services, which know whether they drain.
   for (const { address } of [...before.view.hostPorts, ...after.view.hostPorts])
     for (const id of index.addresses.of(address)) changed.add(id);
-  // One of the host's settings depends on whether any service has an SCTP port.
-  const [withSCTP] = index.withSCTP;
-  if (withSCTP !== undefined) changed.add(withSCTP);
+  // The host's settings depend on whether any service has an SCTP port, or a floating address.
+  for (const [id] of [index.withSCTP, index.withFloating]) if (id !== undefined) changed.add(id);
   const kept = new Set([...changed, ...sharing(changes, changed, index)]);
   for (const representative of representatives(before, after, kept)) kept.add(representative);
   const services = { before: those(before.view, kept), after: those(after.view, kept) };

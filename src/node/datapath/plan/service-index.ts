@@ -18,6 +18,8 @@ export class ServiceIndex {
   readonly interfaces = new Owners();
   /** Services with an SCTP port. */
   readonly withSCTP = new Set<string>();
+  /** Services with a floating address. */
+  readonly withFloating = new Set<string>();
   readonly #byID = new Map<string, MeshService>();
   #services: readonly MeshService[] = [];
 
@@ -38,6 +40,7 @@ export class ServiceIndex {
     const { serviceID, ports, endpoints } = service;
     this.#byID.set(serviceID, service);
     if (ports.some(({ protocol }) => protocol === "sctp")) this.withSCTP.add(serviceID);
+    if (service.floating !== undefined) this.withFloating.add(serviceID);
     for (const key of portKeysOf(ports)) this.ports.add(key, serviceID);
     for (const { address } of endpoints) this.addresses.add(address, serviceID);
     for (const name of interfacesNamed(ports)) this.interfaces.add(name, serviceID);
@@ -46,6 +49,7 @@ export class ServiceIndex {
   #forget({ serviceID, ports, endpoints }: MeshService): void {
     this.#byID.delete(serviceID);
     this.withSCTP.delete(serviceID);
+    this.withFloating.delete(serviceID);
     for (const key of portKeysOf(ports)) this.ports.remove(key, serviceID);
     for (const { address } of endpoints) this.addresses.remove(address, serviceID);
     for (const name of interfacesNamed(ports)) this.interfaces.remove(name, serviceID);
