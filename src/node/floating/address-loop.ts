@@ -28,6 +28,8 @@ import type { FloatingProgram } from "./user-program.ts";
 const FAILED_MS = 5_000;
 /** Another user of the address is reported after this time. Until then the gossip may still show that it is a member. */
 const REPORT_AFTER_MS = 2_000;
+/** A network cut may end during a probe. So the probe asks again this long before its end. */
+const LAST_ASK_MS = 3;
 /** The hosts of so many possible holders are probed. */
 const HOSTS_MAX = 8;
 
@@ -169,9 +171,10 @@ export class AddressLoop {
 
   async #probe(link: LANLink): Promise<void> {
     const { lan, clock, holdings } = this.#components;
-    const macs = await lan.probe(link, this.#address, PROBE_MS);
+    const ask = (waitMs: number) => lan.probe(link, this.#address, waitMs);
+    const macs = new Set([...(await ask(PROBE_MS - LAST_ASK_MS)), ...(await ask(LAST_ASK_MS))]);
     // A second interface of this host in the same LAN answers too.
-    const answers = macs.filter((mac) => !holdings.links.some((own) => own.mac === mac));
+    const answers = [...macs].filter((mac) => !holdings.links.some((own) => own.mac === mac));
     this.#state = afterProbe(this.#state, answers, { now: clock.monotonic(), tookMs: PROBE_MS });
   }
 

@@ -27,7 +27,7 @@ const CANDIDATE_MS = 3_000;
 const CANDIDATES_PROBING = 3;
 /** The pause after a probe that was answered. */
 const ANSWERED_PAUSE_MS = 500;
-/** A holder announces its address and probes for other users at this interval. */
+/** A holder probes for other users and announces its address at this interval. */
 const ANNOUNCE_MS = 5_000;
 /** After a change it announces more often, because a broadcast may be lost. */
 const BURST = { count: 4, intervalMs: 500 };
@@ -70,8 +70,10 @@ export interface HolderState {
   readonly silentMs: number;
   /** The result of the last count of the nodes, its time, and since when counts have that result. */
   readonly reach: Reach | undefined;
-  /** The other fields concern a holder. */
-  readonly announcedAt: number;
+  /** The other fields concern a holder. This one is the start of its last round. */
+  readonly roundAt: number;
+  /** Whether that round has had its probe, and not yet its announcement. */
+  readonly isProbed: boolean;
   readonly burst: number;
   readonly returns: number;
   readonly hasRival: boolean;
@@ -120,7 +122,8 @@ export const INITIAL_STATE: HolderState = {
   highestTerm: 0,
   lastHolder: undefined,
   vacantSince: undefined,
-  announcedAt: NEVER,
+  roundAt: NEVER,
+  isProbed: false,
   burst: 0,
   returns: 0,
   hasRival: false,
@@ -229,7 +232,7 @@ function hold(before: HolderState, situation: Situation): Step {
   const isInDoubt = !hasRival && (self.term === 0 || !election.reachesHalf);
   const state = {
     ...before,
-    ...(isContested ? { burst: BURST.count, announcedAt: NEVER } : {}),
+    ...(isContested ? { burst: BURST.count, roundAt: NEVER, isProbed: false } : {}),
     returns,
     hasRival,
     outbidSince: undefined,
@@ -245,8 +248,8 @@ function hold(before: HolderState, situation: Situation): Step {
   const term = settledTerm(state, self.term ?? 0);
   if (term !== self.term) return { state, action: { kind: "set-term", term } };
   const isCountDue = isInDoubt && now - (state.reach?.at ?? NEVER) >= ANNOUNCE_MS;
-  const next = self.claims?.hasProgram === true ? repeatProgram(state) : defend(state, now);
-  return isCountDue && next.action.kind === "wait" ? { state, action: { kind: "count" } } : next;
+  const next = self.claims?.hasProgram === true ? repeatProgram(state) : defend(state, situation);
+  return isCountDue && next.action.kind === "wait" ? { ...next, action: { kind: "count" } } : next;
 }
 
 /** A holder that is cut off has the term 0, so that it gives way to the holder of the other side. */
@@ -258,10 +261,11 @@ function settledTerm(state: HolderState, term: number): number {
 }
 
 /** After a partition the LAN may show the other holder before the gossip does. The worse claim has to end first. */
-function yieldMs({ self, election, mac = "" }: Situation, stranger: string): number {
+function yieldMs(situation: Situation, stranger: string): number {
+  const { self, election, mac = "" } = situation;
   const rival = election.contenders.find((other) => hasMAC(other, stranger));
   const { term = 0 } = self;
-  const isBetter = rival?.term !== undefined && rival.term < term;
+  const isBetter = hasWorseClaim(stranger, situation);
   const steps = rival === undefined || term === 0 ? 0 : 1 + Number(isBetter);
   return YIELD_MS.first + steps * YIELD_STEP_MS + (mac < stranger ? YIELD_MS.forLower : 0);
 }
@@ -286,16 +290,26 @@ function giveWay(before: HolderState, { self, now }: Situation, best: Contender)
     : { state, action: { kind: "probe" } };
 }
 
-/** Announces the address and probes for other users, each when it is due. */
-function defend(state: HolderState, now: number): Step {
-  const isAlert = state.burst > 0 || state.answers.length > 0;
-  const dueMs = state.announcedAt + (isAlert ? BURST.intervalMs : ANNOUNCE_MS) - now;
-  if (dueMs <= 0) {
-    const burst = Math.max(0, state.burst - 1);
-    return { state: { ...state, burst, announcedAt: now }, action: { kind: "announce" } };
-  }
-  const isAsked = state.askedAt > state.announcedAt;
-  return { state, action: isAsked ? { kind: "wait", ms: dueMs } : { kind: "probe" } };
+/**
+ * Each round probes for other users, and then announces the address. A node that returns from a cut must not draw the
+ * clients from a better holder, because it would reset their connections.
+ */
+function defend(before: HolderState, situation: Situation): Step {
+  const { now } = situation;
+  const { isProbed, answers } = before;
+  // The neighbours may learn the other user, so a whole burst follows its last answer.
+  const burst = answers.length > 0 ? BURST.count : Math.max(0, before.burst - Number(isProbed));
+  const state = { ...before, burst, isProbed: false };
+  if (isProbed && answers.every((mac) => hasWorseClaim(mac, situation)))
+    return { state, action: { kind: "announce" } };
+  const dueMs = state.roundAt + (burst > 0 ? BURST.intervalMs : ANNOUNCE_MS) - now;
+  if (dueMs > 0) return { state, action: { kind: "wait", ms: dueMs } };
+  return { state: { ...state, roundAt: now, isProbed: true }, action: { kind: "probe" } };
+}
+
+/** False for a node without a known claim, which may have taken the address during a cut. */
+function hasWorseClaim(mac: string, { self: { term = 0 }, election }: Situation): boolean {
+  return election.contenders.some((other) => hasMAC(other, mac) && (other.term ?? term) < term);
 }
 
 /** The user's program runs again only after a change, because another node may have run its own. */

@@ -15,10 +15,9 @@ import { allReady, unplanned } from "./hosts.ts";
 const CUT_MS = 6_000;
 const PROXY_PORTS = [80, 443];
 const NAMED_STACKS = ["edge", "shop", "blog"] as const;
-const nothing = async (): Promise<void> => {};
 
 export function cut(life: Life, host: Host): Operation {
-  return unplanned(`cut ${host.name} off for a moment`, () => cutOff(life, host, nothing));
+  return unplanned(`cut ${host.name} off for a moment`, () => cutOff(life, host));
 }
 
 export function cutMigration(life: Life): Operation {
@@ -27,23 +26,17 @@ export function cutMigration(life: Life): Operation {
     const filter = ["--filter", "label=com.docker.swarm.service.name=data_migrate"];
     for (const host of life.cluster.lab.hosts) {
       if ((await host.engineOk(["ps", "--quiet", ...filter])) !== "")
-        return await cutOff(life, host, nothing);
+        return await cutOff(life, host);
     }
   });
 }
 
-/** Connections to the next holder have to survive the return of the first one. */
 export function cutHolder(life: Life): Operation {
   return unplanned("cut off the holder of a floating address", async () => {
     const [address] = floatingAddresses(life);
     const [holder] =
       address === undefined ? [] : (await holdersOf(life.cluster.lab.hosts))(address);
-    if (holder === undefined) return;
-    const kept = await cutOff(life, holder, () =>
-      life.checks.keepConnections((one) => one === address),
-    );
-    await life.check();
-    await life.expect(await kept());
+    if (holder !== undefined) await cutOff(life, holder);
   });
 }
 
@@ -113,23 +106,20 @@ async function listenAt(host: Host, port: number): Promise<Service> {
   return await host.spawn(["busybox", "nc", "-ll", "-p", `${port}`, "-e", "true"]);
 }
 
-/** `meanwhile` runs at the end of the cut. */
-async function cutOff<Result>(
-  life: Life,
-  host: Host,
-  meanwhile: () => Promise<Result>,
-): Promise<Result> {
-  const result = await life.cluster.outage("host dies", host, async () => {
+/** The host holds the floating addresses on its side of the cut. Connections to the other holders have to survive its return. */
+async function cutOff(life: Life, host: Host): Promise<void> {
+  const kept = await life.cluster.outage("host dies", host, async () => {
     await host.loss(100);
     await pause(CUT_MS);
     try {
-      return await meanwhile();
+      return await life.checks.keepConnections((one) => floatingAddresses(life).includes(one));
     } finally {
       await host.loss(0);
     }
   });
   await allReady(life);
-  return result;
+  await life.check();
+  await life.expect(await kept());
 }
 
 function runningApps({ stacks }: Life): readonly DeployedApp[] {

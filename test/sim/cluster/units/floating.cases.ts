@@ -157,6 +157,32 @@ scenario(
 );
 
 scenario(
+  "the neighbours never learn a floating address from a node that returns from a cut",
+  { nodes: 3, managers: 1 },
+  async (stage) => {
+    const { cluster } = stage;
+    const { address, watch, holder, others } = await float(stage);
+    await watch(3_000);
+    for (const cutMs of [5_000, 8_000, 20_000]) {
+      for (const choose of [holder, () => others()[0] as SimNode]) {
+        const away = choose();
+        const end = isolate(cluster, away.host);
+        await cluster.world.sleep(cutMs);
+        const [neighbour, ...more] = others();
+        assert.ok(neighbour !== undefined && more.length === 0, "each side has a holder");
+        end();
+        for (let ms = 0; ms < 8_000; ms += WATCH_MS) {
+          const learned = neighbour.lan.neighbours.get(address);
+          assert.ok(learned !== away.host, `${ms} ms after a cut of ${cutMs} ms`);
+          await cluster.world.sleep(WATCH_MS);
+        }
+      }
+    }
+    await stage.converge();
+  },
+);
+
+scenario(
   "a standby node that was cut off for seconds does not take a floating address away",
   { nodes: 10, managers: 1 },
   async (stage) => {
