@@ -16,6 +16,7 @@ const TABLES_OF_0_3_0 = `
   table ip weft_pass_c0a86332 { chain pass_on { type filter hook prerouting priority -170; }; }`;
 /** `conntrack` exits with status 1 if it finds no entry. */
 const FORGET_UDP = "for family in ipv4 ipv6; do conntrack -D -p udp -f $family || [ $? = 1 ]; done";
+const ARP_SENDER = "net.ipv4.conf.all.arp_announce";
 const TASK_OF = { h1: "a1", h2: "b1", h3: "c1" } as const;
 
 /** Each call gives the same source ports. */
@@ -270,6 +271,17 @@ for (const hook of ["newest", "none"] as const) {
         assert.doesNotMatch(await host.run("nft", "list", "tables"), /weft_(move|pass|keep)_/);
         assert.doesNotMatch(await host.run("ip", "address", "show", "dev", "lo"), /99/);
       }
+    });
+
+    it("repairs the setting for ARP requests, and restores it when the datapath is reset", async () => {
+      const [host] = hosts;
+      const setting = async () => Number(await host.run("sysctl", "-n", ARP_SENDER));
+      await host.run("sysctl", "-qw", `${ARP_SENDER}=1`);
+      await host.audit();
+      assert.equal(await setting(), 2);
+      await host.reset();
+      const untouched = await floating.moves.onClient("sysctl", "-n", ARP_SENDER);
+      assert.equal(await setting(), Number(untouched));
     });
 
     async function openToAllTasks(kinds: readonly FlowKind[] = FLOW_KINDS): Promise<void> {

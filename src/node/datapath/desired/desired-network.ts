@@ -19,7 +19,7 @@ import {
   SYSCTL_LIBERAL,
   SYSCTL_SCTP_CLOSED,
 } from "./host-facts.ts";
-import { type MeshView } from "./mesh-view.ts";
+import { hasFloatingIPv4, type MeshView } from "./mesh-view.ts";
 import type { NetworkState, TaskLink, VxlanLink } from "./network-state.ts";
 import { routeKey, ruleKey } from "./network-state.ts";
 import type { NextHops } from "./reachable-endpoints.ts";
@@ -219,7 +219,7 @@ const LOOSE = "2";
 function sysctls(view: MeshView, facts: HostFacts): Map<string, string> {
   const ports = [...view.services.flatMap(({ ports }) => ports), ...view.hostPorts];
   const hasSCTP = ports.some(({ protocol }) => protocol === "sctp");
-  const hasFloating = view.services.some(({ floating }) => floating !== undefined);
+  const hasFloating = view.services.some(hasFloatingIPv4);
   const settings: [string, string][] = [
     ...(hasFloating ? [[SYSCTL_ARP_SENDER, "2"] satisfies [string, string]] : []),
     ...(hasSCTP && facts.knowsSCTP ? [[SYSCTL_SCTP_CLOSED, "1"] satisfies [string, string]] : []),

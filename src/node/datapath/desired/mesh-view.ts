@@ -2,7 +2,9 @@
  * The input of the datapath: the mesh as this node's kernel should have it. The agent makes it from the managers' mesh and the
  * keeper's reserved ports.
  */
+
 import { isDeepStrictEqual } from "node:util";
+import { isOfIPv6 } from "../../../base/net/ip-address.ts";
 import type { MeshNode, MeshPort, MeshService, OverlayNetwork } from "../../../shared/mesh/mesh.ts";
 
 /** A host-mode port of this node. It has one local task. */
@@ -112,4 +114,8 @@ const CHANGING = [
 export function isSameTopology(a: MeshView, b: MeshView): boolean {
   const cleared = Object.fromEntries(CHANGING.map((field) => [field, undefined]));
   return isDeepStrictEqual({ ...a, ...cleared }, { ...b, ...cleared });
+}
+
+export function hasFloatingIPv4({ floating = [] }: MeshService): boolean {
+  return !floating.every(isOfIPv6);
 }

@@ -137,7 +137,8 @@ test("the setting for floating addresses stays while any service has one", () =>
   assertSamePlan(makeView({ services: [] }), before);
   const { after } = narrowed(before, makeView({ services: [floating, makeService(8080)] }));
   const setting = (view: MeshView) => stateOf(view).network.sysctls.get(SYSCTL_ARP_SENDER);
-  assert.deepEqual([after, makeView()].map(setting), ["2", undefined]);
+  const onlyIPv6 = makeView({ services: [makeService(1, { floating: ["fd99::50"] })] });
+  assert.deepEqual([after, makeView(), onlyIPv6].map(setting), ["2", undefined, undefined]);
 });
 
 test("also when all that is new of an endpoint is that it may never answer", () => {

@@ -1,6 +1,7 @@
 /** Finds services by port, endpoint address or interface. An update costs time for changed services only. */
 
 import { type MeshService, portKey } from "../../../shared/mesh/mesh.ts";
+import { hasFloatingIPv4 } from "../desired/mesh-view.ts";
 import { interfacesNamed } from "../desired/publish-interfaces.ts";
 
 /** A service whose object differs between two views. `was` is absent for a new service, `is` for a removed one. */
@@ -18,7 +19,7 @@ export class ServiceIndex {
   readonly interfaces = new Owners();
   /** Services with an SCTP port. */
   readonly withSCTP = new Set<string>();
-  /** Services with a floating address. */
+  /** Services with a floating IPv4 address. */
   readonly withFloating = new Set<string>();
   readonly #byID = new Map<string, MeshService>();
   #services: readonly MeshService[] = [];
@@ -40,7 +41,7 @@ export class ServiceIndex {
     const { serviceID, ports, endpoints } = service;
     this.#byID.set(serviceID, service);
     if (ports.some(({ protocol }) => protocol === "sctp")) this.withSCTP.add(serviceID);
-    if (service.floating !== undefined) this.withFloating.add(serviceID);
+    if (hasFloatingIPv4(service)) this.withFloating.add(serviceID);
     for (const key of portKeysOf(ports)) this.ports.add(key, serviceID);
     for (const { address } of endpoints) this.addresses.add(address, serviceID);
     for (const name of interfacesNamed(ports)) this.interfaces.add(name, serviceID);
