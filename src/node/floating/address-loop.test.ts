@@ -7,15 +7,15 @@ import { AddressLoop, type AddressLoopComponents } from "./address-loop.ts";
 import { electionOf, type Member } from "./election.ts";
 import { ADDRESS, macOf, member } from "./testing/members.ts";
 
-/** Node 1 decides to succeed the dead node 2. While it prepares its kernel, node 3 becomes `third`. */
-async function takeSlowly(third: Member) {
+/** Node 1 decides to succeed the dead node 2. While it prepares its kernel, node 3 becomes `third`, and `macs` begin to answer. */
+async function takeSlowly(third: Member, macs: readonly string[] = []) {
   const members = [member(1, "alive"), member(2, "dead", { term: 1 }), member(3, "alive")];
   const ended = Promise.withResolvers<void>();
   let hasTaken = false;
   const components = {
     clock: systemClock,
     log: silentLogger,
-    lan: { probe: () => turn([]) },
+    lan: { probe: () => turn(members[2] === third ? macs : []) },
     holdings: { links: [], terms: new Map(), take: async () => void (hasTaken = true) },
     flows: {
       takeOver: (_: unknown, hold: () => Promise<void>) => {
@@ -46,6 +46,13 @@ test("a slow node takes an address that is still free", async () => {
 
 test("a slow node leaves an address with the next candidate, which has taken it meanwhile", async () => {
   assert.deepEqual(await takeSlowly(member(3, "alive", { term: 2 })), {
+    hasTaken: false,
+    problem: undefined,
+  });
+});
+
+test("a slow node leaves an address with its holder, which answers again after a cut", async () => {
+  assert.deepEqual(await takeSlowly(member(3, "alive"), [macOf(2)]), {
     hasTaken: false,
     problem: undefined,
   });

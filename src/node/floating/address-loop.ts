@@ -132,7 +132,7 @@ export class AddressLoop {
     try {
       await this.#perform(action);
     } catch (error) {
-      this.#state = { ...before, silentMs: 0 };
+      this.#state = { ...before, silentMs: 0, isProbed: false };
       this.#failure = { problem: messageOf(error), at: clock.monotonic() };
       onChange();
       throw error;
@@ -170,12 +170,18 @@ export class AddressLoop {
   }
 
   async #probe(link: LANLink): Promise<void> {
-    const { lan, clock, holdings } = this.#components;
-    const ask = (waitMs: number) => lan.probe(link, this.#address, waitMs);
-    const macs = new Set([...(await ask(PROBE_MS - LAST_ASK_MS)), ...(await ask(LAST_ASK_MS))]);
+    const first = await this.#ask(link, PROBE_MS - LAST_ASK_MS);
+    const answers = first.length > 0 ? first : await this.#ask(link, LAST_ASK_MS);
+    const now = this.#components.clock.monotonic();
+    this.#state = afterProbe(this.#state, answers, { now, tookMs: PROBE_MS });
+  }
+
+  /** Resolves with the MAC addresses of the other machines that have the address. */
+  async #ask(link: LANLink, waitMs: number): Promise<readonly string[]> {
+    const { lan, holdings } = this.#components;
+    const macs = await lan.probe(link, this.#address, waitMs);
     // A second interface of this host in the same LAN answers too.
-    const answers = [...macs].filter((mac) => !holdings.links.some((own) => own.mac === mac));
-    this.#state = afterProbe(this.#state, answers, { now: clock.monotonic(), tookMs: PROBE_MS });
+    return macs.filter((mac) => !holdings.links.some((own) => own.mac === mac));
   }
 
   async #probeHosts(hosts: readonly string[]): Promise<void> {
@@ -202,9 +208,12 @@ export class AddressLoop {
     const address = this.#address;
     const held = Promise.withResolvers<boolean>();
     const known = this.#claimants();
+    const isTaken = async () =>
+      (program === undefined && (await this.#ask(link, LAST_ASK_MS)).length > 0) ||
+      !this.#claimants().isSubsetOf(known);
     const hold = async () => {
-      // A busy kernel can take seconds for the handover's rules, and the next candidate does not wait that long.
-      if (!isPlanned && !this.#claimants().isSubsetOf(known)) {
+      // A busy kernel can take seconds for the handover's rules. Meanwhile a cut may end, or the next candidate act.
+      if (!isPlanned && (await isTaken())) {
         held.resolve(false);
         throw new ConflictError("another node has taken the address");
       }

@@ -178,15 +178,15 @@ test("in a cloud, a holder without a daemon keeps its address for a minute if it
   assert.ok(late > HOLDER_AWAY_MS_MAX && late < HOLDER_AWAY_MS_MAX + 2_000, String(late));
 });
 
-/** The times at which node 1 announces its address in the three seconds after a member's return. Node 2 answers in the first one. */
-function announcementsAfterReturn(term: number, rival: Member) {
+/** The times at which node 1 announces its address after a member's return. Node 2 answers until `silentAt`. */
+function announcementsAfterReturn(term: number, rival: Member, silentAt = 1_000) {
   const election = electionOf(ADDRESS, [member(1, "alive", { term }), rival, member(3, "alive")]);
   const self = election.contenders[0] as Contender;
   const facts = { self, election, isWanted: true, mac: macOf(1), isOnHost: true, returns: 1 };
   const times: number[] = [];
   // This probe was sent during the cut.
   let [state, now] = [afterProbe(INITIAL_STATE, [], { now: 0, tookMs: PROBE_MS }), 0];
-  while (now < 3_000) {
+  while (now < silentAt + 4_000) {
     const { action, state: next } = step(state, { ...facts, now });
     state = next;
     if (action.kind === "announce") times.push(now);
@@ -194,23 +194,22 @@ function announcementsAfterReturn(term: number, rival: Member) {
     if (action.kind === "wait") now += action.ms ?? Number.POSITIVE_INFINITY;
     if (action.kind !== "probe") continue;
     now += PROBE_MS;
-    state = afterProbe(state, now < 1_000 ? [macOf(2)] : [], { now, tookMs: PROBE_MS });
+    state = afterProbe(state, now < silentAt ? [macOf(2)] : [], { now, tookMs: PROBE_MS });
   }
   return times;
 }
 
-test("a returning holder does not announce its address while a node answers that may have the better claim", () => {
+test("a returning holder does not announce its address while another node answers, whatever its last known claim", () => {
   for (const [term, rival] of [
     [4, member(2, "dead")],
     [4, member(2, "alive")],
+    [4, member(2, "dead", { term: 3 })],
     [0, member(2, "dead", { term: 4 })],
   ] as const)
     assert.deepEqual(announcementsAfterReturn(term, rival), [1_100, 1_600, 2_100, 2_600]);
 });
 
-test("a holder announces its address while a node with a worse claim answers, and afterwards", () => {
-  assert.deepEqual(
-    announcementsAfterReturn(5, member(2, "dead", { term: 4 })),
-    [100, 600, 1_100, 1_600, 2_100, 2_600],
-  );
+test("a holder announces its address again if a member without a claim answers for good", () => {
+  const times = announcementsAfterReturn(5, member(2, "alive"), 60_000);
+  assert.deepEqual(times.slice(0, 2), [20_100, 20_600]);
 });

@@ -37,6 +37,8 @@ const UNCONFIRMED_MS = 2_000;
 const YIELD_MS = { first: 2_000, forLower: 1_500 };
 /** Added for each step by which its claim seems better. The other holder may notice the conflict one announcement later. */
 const YIELD_STEP_MS = ANNOUNCE_MS + 2_000;
+/** A holder announces again after another machine has answered for this time. One of two holders gives way before that. */
+const QUIET_MS_MAX = 20_000;
 /** A holder's term changes after its counts have found, or have not found, half of the nodes for this time. */
 const SETTLED_MS = 10_000;
 /** A holder passes the address to a node that has served more ports for this time. By then a common fault shows on both. */
@@ -232,7 +234,7 @@ function hold(before: HolderState, situation: Situation): Step {
   const isInDoubt = !hasRival && (self.term === 0 || !election.reachesHalf);
   const state = {
     ...before,
-    ...(isContested ? { burst: BURST.count, roundAt: NEVER, isProbed: false } : {}),
+    ...(isContested ? { burst: BURST.count, roundAt: NEVER } : {}),
     returns,
     hasRival,
     outbidSince: undefined,
@@ -248,7 +250,7 @@ function hold(before: HolderState, situation: Situation): Step {
   const term = settledTerm(state, self.term ?? 0);
   if (term !== self.term) return { state, action: { kind: "set-term", term } };
   const isCountDue = isInDoubt && now - (state.reach?.at ?? NEVER) >= ANNOUNCE_MS;
-  const next = self.claims?.hasProgram === true ? repeatProgram(state) : defend(state, situation);
+  const next = self.claims?.hasProgram === true ? repeatProgram(state) : defend(state, now);
   return isCountDue && next.action.kind === "wait" ? { ...next, action: { kind: "count" } } : next;
 }
 
@@ -261,11 +263,10 @@ function settledTerm(state: HolderState, term: number): number {
 }
 
 /** After a partition the LAN may show the other holder before the gossip does. The worse claim has to end first. */
-function yieldMs(situation: Situation, stranger: string): number {
-  const { self, election, mac = "" } = situation;
+function yieldMs({ self, election, mac = "" }: Situation, stranger: string): number {
   const rival = election.contenders.find((other) => hasMAC(other, stranger));
   const { term = 0 } = self;
-  const isBetter = hasWorseClaim(stranger, situation);
+  const isBetter = rival?.term !== undefined && rival.term < term;
   const steps = rival === undefined || term === 0 ? 0 : 1 + Number(isBetter);
   return YIELD_MS.first + steps * YIELD_STEP_MS + (mac < stranger ? YIELD_MS.forLower : 0);
 }
@@ -291,25 +292,19 @@ function giveWay(before: HolderState, { self, now }: Situation, best: Contender)
 }
 
 /**
- * Each round probes for other users, and then announces the address. A node that returns from a cut must not draw the
- * clients from a better holder, because it would reset their connections.
+ * A node that returns from a cut must not draw the clients from a better holder, because it would reset their connections.
+ * Its gossip has outdated claims then. So each round begins with a probe, and an answer suppresses the announcement.
  */
-function defend(before: HolderState, situation: Situation): Step {
-  const { now } = situation;
-  const { isProbed, answers } = before;
+function defend(before: HolderState, now: number): Step {
+  const { isProbed, answers, answeredSince = NEVER } = before;
   // The neighbours may learn the other user, so a whole burst follows its last answer.
   const burst = answers.length > 0 ? BURST.count : Math.max(0, before.burst - Number(isProbed));
   const state = { ...before, burst, isProbed: false };
-  if (isProbed && answers.every((mac) => hasWorseClaim(mac, situation)))
+  if (isProbed && now - answeredSince >= QUIET_MS_MAX)
     return { state, action: { kind: "announce" } };
   const dueMs = state.roundAt + (burst > 0 ? BURST.intervalMs : ANNOUNCE_MS) - now;
   if (dueMs > 0) return { state, action: { kind: "wait", ms: dueMs } };
   return { state: { ...state, roundAt: now, isProbed: true }, action: { kind: "probe" } };
-}
-
-/** False for a node without a known claim, which may have taken the address during a cut. */
-function hasWorseClaim(mac: string, { self: { term = 0 }, election }: Situation): boolean {
-  return election.contenders.some((other) => hasMAC(other, mac) && (other.term ?? term) < term);
 }
 
 /** The user's program runs again only after a change, because another node may have run its own. */
