@@ -179,6 +179,8 @@ export class AddressLoop {
   /** Resolves with the MAC addresses of the other machines that have the address. */
   async #ask(link: LANLink, waitMs: number): Promise<readonly string[]> {
     const { lan, holdings } = this.#components;
+    // A handover may outlast the loop, and must not open the LAN's sockets again.
+    this.#stopping.signal.throwIfAborted();
     const macs = await lan.probe(link, this.#address, waitMs);
     // A second interface of this host in the same LAN answers too.
     return macs.filter((mac) => !holdings.links.some((own) => own.mac === mac));
@@ -208,9 +210,11 @@ export class AddressLoop {
     const address = this.#address;
     const held = Promise.withResolvers<boolean>();
     const known = this.#claimants();
+    const isAnswered = async (waitMs: number) =>
+      program === undefined && (await this.#ask(link, waitMs)).length > 0;
     const isTaken = async () =>
-      (program === undefined && (await this.#ask(link, LAST_ASK_MS)).length > 0) ||
-      !this.#claimants().isSubsetOf(known);
+      (await isAnswered(LAST_ASK_MS)) || !this.#claimants().isSubsetOf(known);
+    const hasRival = term === 0 ? () => isAnswered(PROBE_MS) : undefined;
     const hold = async () => {
       // A busy kernel can take seconds for the handover's rules. Meanwhile a cut may end, or the next candidate act.
       if (!isPlanned && (await isTaken())) {
@@ -220,7 +224,7 @@ export class AddressLoop {
       await holdings.take({ address, link: link.name, term }, () => this.#announce(link));
       held.resolve(true);
     };
-    flows.takeOver({ address, from, isPlanned }, hold).catch(held.reject);
+    flows.takeOver({ address, from, isPlanned, hasRival }, hold).catch(held.reject);
     if (!(await held.promise)) return;
     if (program !== undefined) this.#state = { ...this.#state, burst: 0 };
     log.info("this node holds a floating address", { address, link: link.name, term });

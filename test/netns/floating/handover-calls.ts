@@ -8,8 +8,8 @@ import { HostHandover } from "../../../src/node/floating/flows/host-handover.ts"
 import type { TablesComponents } from "../../../src/node/floating/flows/tables.ts";
 import type { Mesh } from "../../../src/shared/mesh/mesh.ts";
 
-/** A late request arrives after the release, because TCP repeats it when a cut is over. */
-export type CutRequests = "lost" | "late";
+/** TCP repeats a request when a cut is over. A `late` one arrives after the release, and a `rivalled` one while both nodes hold the address. */
+export type CutRequests = "lost" | "late" | "rivalled";
 
 export type HandoverCall =
   | { readonly step: "mesh"; readonly nodeID: string; readonly mesh: Mesh }
@@ -55,7 +55,8 @@ export async function perform(
           resolve();
           return held.promise;
         };
-        taking = Promise.resolve(handover?.takeOver(call.move, hold));
+        const hasRival = async () => requests === "rivalled";
+        taking = Promise.resolve(handover?.takeOver({ ...call.move, hasRival }, hold));
         taking.catch(reject);
       });
     case "held":

@@ -162,6 +162,17 @@ for (const hook of ["newest", "none"] as const) {
         await survive();
       });
 
+    it("leaves the flows with the real holder, which answers a returning node's probe", async () => {
+      await openToAllTasks();
+      const [holder, returning] = hosts;
+      for (const address of FLOATING) {
+        const move = { address, from: holder.node.index, isPlanned: false };
+        await returning.handover({ step: "take", move, requests: "rivalled" });
+        await returning.handover({ step: "held" });
+      }
+      await survive();
+    });
+
     it("answers the UDP flows at a dead holder's own address when it returns", async () => {
       const [from, to, third] = hosts;
       await clients.open(flowsTo([from.node.underlayAddress], PORT, 30, ["datagrams"]));

@@ -8,6 +8,8 @@ export interface Takeover {
   readonly from: number | undefined;
   /** Whether the last holder's daemon is running. It then lists its connections itself, and none of them stalls. */
   readonly isPlanned: boolean;
+  /** Only on a node that is cut off: resolves with whether another holder answers, because the cut is over. */
+  readonly hasRival?: (() => Promise<boolean>) | undefined;
 }
 
 /** All waits are bounded. A failure costs connections and is logged, but it never keeps an address from moving. */

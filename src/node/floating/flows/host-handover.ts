@@ -79,7 +79,7 @@ export class HostHandover implements FlowHandover {
   }
 
   async #takeOver(
-    { address, from, isPlanned }: Takeover,
+    { address, from, isPlanned, hasRival }: Takeover,
     hold: () => Promise<void>,
   ): Promise<void> {
     const to = this.#self()?.index;
@@ -92,7 +92,8 @@ export class HostHandover implements FlowHandover {
     await this.#oldHolder.forget(address);
     const here = this.#here({ id: randomInt(2 ** 32), address, from, to });
     const ask = (node: MeshNode, request: Request) => this.#ask(node, request);
-    const taking = new NewHolder({ ask, mesh: this.#peers.mesh, log: this.#components.log }, here);
+    const { log } = this.#components;
+    const taking = new NewHolder({ ask, hasRival, mesh: this.#peers.mesh, log }, here);
     this.#taking.set(address, taking);
     if (!isPlanned) this.#unplanned.set(address, taking);
     await taking.takeOver(isPlanned, hold);

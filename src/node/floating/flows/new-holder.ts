@@ -7,6 +7,7 @@ import {
   replaceEntries,
 } from "../../../kernel/conntrack/entry-table.ts";
 import type { Mesh, MeshNode } from "../../../shared/mesh/mesh.ts";
+import type { Takeover } from "./handover.ts";
 import { nodesBehind, type Target, targetsOf } from "./lists.ts";
 import { type Answer, EMPTY_ANSWER, type MovingFlow, type Request } from "./messages.ts";
 import type { HandoverHere } from "./own-tasks.ts";
@@ -16,7 +17,7 @@ import { GUARD_TCP } from "./rules.ts";
 /** After a death, datagrams wait this long at most for the lists. Then a flow without an entry is balanced again. */
 const GUARD_UDP = "udp timeout 2s";
 
-export interface NewHolderComponents {
+export interface NewHolderComponents extends Pick<Takeover, "hasRival"> {
   /** Also for this node itself. */
   readonly ask: (node: MeshNode, request: Request) => Promise<Answer>;
   /** The present mesh, which may be newer than that of the handover's start. */
@@ -97,7 +98,8 @@ export class NewHolder {
       nodes.map(async (node) => {
         const { flows } = (await this.#ask(node, "list-zone")) ?? EMPTY_ANSWER;
         const listed = await entries;
-        if (this.#isReleased) return;
+        const hasRival = await this.#attempt(async () => await this.#components.hasRival?.());
+        if (hasRival === true || this.#isReleased) return;
         const ofNode = this.#byNode(flows).get(node) ?? [];
         const moving = this.#insert(listed, node, ofNode).then(() => this.#move(node));
         this.#moves.push(moving);
