@@ -21,7 +21,7 @@ export function appProbes(app: DeployedApp, surroundings: Surroundings): readonl
   const attempts = [atPorts, asPeer, atName, inNetwork].flatMap((of) => of(app, surroundings));
   const own = signatureOf(app);
   return attempts.map(([client, request, isAdmitted]) => {
-    const isOpen = isAdmitted && app.labels["weft.hold"] !== "true";
+    const isOpen = isAdmitted && !isHeld(app);
     const timed = { ...request, timeoutMs: ANSWER_MS };
     return { service: app.name, client, request: timed, answer: isOpen ? own : undefined };
   });
@@ -41,7 +41,17 @@ export function isForbidden(
   const way = wayOf(probe);
   const isClosedIn = (app: DeployedApp) =>
     appProbes(app, surroundings).some((one) => one.answer === undefined && wayOf(one) === way);
-  return own === -1 || deploys.slice(own).every(isClosedIn);
+  const started = deploys.findIndex((app, index) => index >= own && !isHeld(app));
+  // A hold is no rule of access. Until a running task has stopped, the deploy's other labels apply to it.
+  return own === -1 || started === -1 || deploys.slice(started).map(withoutHold).every(isClosedIn);
+}
+
+function isHeld({ labels }: DeployedApp): boolean {
+  return labels["weft.hold"] === "true";
+}
+
+function withoutHold(app: DeployedApp): DeployedApp {
+  return { ...app, labels: { ...app.labels, "weft.hold": "false" } };
 }
 
 function signatureOf({ name, version }: DeployedApp): string {

@@ -50,6 +50,14 @@ test("only a task from before a port was closed may still answer there", () => {
   assert.equal(forbids(open.name, 2), true);
   assert.equal(forbids(open.name, 2, { ...open, version: 3 }), false);
   assert.equal(forbids("another", 1), true);
+  const held = (app: DeployedApp, version: number) => ({
+    ...app,
+    version,
+    labels: { ...app.labels, "weft.hold": "true" },
+  });
+  assert.equal(forbids(open.name, 2, held(open, 3)), false);
+  assert.equal(forbids(open.name, 2, held(closed, 3)), true);
+  assert.equal(forbids(open.name, 3, held(open, 3), held(open, 4)), true);
 });
 
 test("each closed way has an open one from its client, and one to its port", () => {
