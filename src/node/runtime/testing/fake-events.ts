@@ -37,16 +37,19 @@ export class FakeEvents {
 
   async *read(signal: AbortSignal): AsyncIterable<RuntimeEvent> {
     const generation = this.#generation;
+    // The reader of a killed daemon may still wait here, so each reader has its own position.
+    let position = this.#position;
     const onAbort = () => this.#notify();
     signal.addEventListener("abort", onAbort, { once: true });
     try {
       while (!signal.aborted && generation === this.#generation) {
-        const event = this.#kept[Math.max(0, this.#position - this.#forgotten)];
+        const event = this.#kept[Math.max(0, position - this.#forgotten)];
         if (event === undefined) {
           await this.#wake.promise;
           continue;
         }
-        this.#position = Math.max(this.#position, this.#forgotten) + 1;
+        position = Math.max(position, this.#forgotten) + 1;
+        this.#position = Math.max(this.#position, position);
         yield event;
       }
     } finally {
