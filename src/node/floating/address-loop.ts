@@ -216,7 +216,7 @@ export class AddressLoop {
       (await isAnswered(LAST_ASK_MS)) || !this.#claimants().isSubsetOf(known);
     const hasRival = term === 0 ? () => isAnswered(PROBE_MS) : undefined;
     const hold = async () => {
-      // A busy kernel can take seconds for the handover's rules. Meanwhile a cut may end, or the next candidate act.
+      // A busy kernel can take seconds for the handover's rules. Meanwhile a cut may end, or another node may take the address.
       if (!isPlanned && (await isTaken())) {
         held.resolve(false);
         throw new ConflictError("another node has taken the address");

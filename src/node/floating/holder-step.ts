@@ -297,7 +297,7 @@ function giveWay(before: HolderState, { self, now }: Situation, best: Contender)
  */
 function defend(before: HolderState, now: number): Step {
   const { isProbed, answers, answeredSince = NEVER } = before;
-  // The neighbours may learn the other user, so a whole burst follows its last answer.
+  // The neighbours may learn the other machine's MAC address, so a whole burst follows its last answer.
   const burst = answers.length > 0 ? BURST.count : Math.max(0, before.burst - Number(isProbed));
   const state = { ...before, burst, isProbed: false };
   if (isProbed && now - answeredSince >= QUIET_MS_MAX)

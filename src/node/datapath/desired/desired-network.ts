@@ -211,8 +211,8 @@ const LOOSE = "2";
  * - route_localnet: 127.0.0.1 can be a client.
  * - sctp_timeout_closed: a client that connects again from the same port reaches its last task for so long, also if that
  *   one stops.
- * - arp_announce: without it, the ARP request for a reply names the floating address as its sender. A node that returns
- *   from a cut would so draw the clients from the real holder.
+ * - arp_announce: without it, the kernel's ARP requests can name a floating address as their sender. A node that returns
+ *   from a cut would then draw the clients from the real holder.
  * - accept_ra: a host that forwards IPv6 ignores router advertisements unless this is 2. It must be set before
  *   forwarding, which would remove the default routes.
  */

@@ -8,7 +8,7 @@ export interface Takeover {
   readonly from: number | undefined;
   /** Whether the last holder's daemon is running. It then lists its connections itself, and none of them stalls. */
   readonly isPlanned: boolean;
-  /** Only on a node that is cut off: resolves with whether another holder answers, because the cut is over. */
+  /** Resolves with whether another holder answers on the LAN. Absent unless this node was cut off when it took the address. */
   readonly hasRival?: (() => Promise<boolean>) | undefined;
 }
 
