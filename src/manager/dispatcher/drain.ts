@@ -4,6 +4,7 @@
  */
 import type { TaskID } from "../../base/ids.ts";
 import { CONFIRMATION_MS_MAX, LAST_TASK_MS_MAX } from "../../shared/mesh/stop-limits.ts";
+import type { Snapshot } from "../store/store.ts";
 
 /**
  * A restarted or upgraded daemon has a session again within this. Until then its kernel forwards connections as before.
@@ -60,9 +61,13 @@ export function delayedTasks(delays: Delays): ReadonlySet<TaskID> {
   return new Set([...delays].filter(([, delay]) => !delay.released).map(([taskID]) => taskID));
 }
 
-/** Tasks that may have got the order to stop. */
-export function releasedTasks(delays: Delays): ReadonlySet<TaskID> {
-  return new Set([...delays].filter(([, delay]) => delay.released).map(([taskID]) => taskID));
+/** Tasks whose delay is over, and whose release is not in the store yet. They must not stop either. */
+export function unrecordedReleases(delays: Delays, snapshot: Snapshot): readonly TaskID[] {
+  return [...delays]
+    .filter(
+      ([taskID, { released }]) => released && snapshot.get("task", taskID)?.isReleased !== true,
+    )
+    .map(([taskID]) => taskID);
 }
 
 /** When a delay ends without an event. Undefined without delays. */

@@ -73,9 +73,9 @@ export class NodeUpdates {
   #nodesTimer: Timer | undefined;
 
   constructor(components: NodeUpdatesComponents) {
-    const { clock, log } = components;
+    const { store, clock, log } = components;
     this.#components = components;
-    this.#delays = new StopDelays({ clock, log, onDue: () => this.markDirty() });
+    this.#delays = new StopDelays({ store, clock, log, onDue: () => this.markDirty() });
     this.#loop = new Reconciler({
       pass: () => this.#pass(),
       onError: (error) => log.error("sessions are not updated", { error }),
@@ -83,9 +83,8 @@ export class NodeUpdates {
   }
 
   async stop(): Promise<void> {
-    this.#delays.stop();
     this.#nodesTimer?.cancel();
-    await this.#loop.stop();
+    await Promise.all([this.#delays.stop(), this.#loop.stop()]);
   }
 
   /** The mesh of the last pass. */
@@ -138,7 +137,7 @@ export class NodeUpdates {
     const before = this.#mesh;
     const evidence = liveness.evidence();
     const onDamage = this.#onDamage;
-    const serving = { lost: evidence.lost, released: this.#delays.released, onDamage };
+    const serving = { lost: evidence.lost, onDamage };
     const last = updateLast(this.#last, snapshot, serving, changes.mesh);
     if (changes.sessions !== "all") {
       for (const nodeID of nodesBetween(this.#last, last)) changes.sessions.add(nodeID);
@@ -216,7 +215,7 @@ export class NodeUpdates {
   /** The tasks that may not stop yet. Adds the nodes of released tasks to `nodeIDs`. */
   #updateDelays(snapshot: Snapshot, nodeIDs: Set<string> | "all"): ReadonlySet<TaskID> {
     const { sessions } = this.#components;
-    const { delayed, released } = this.#delays.update({
+    const { delayed, released } = this.#delays.update(snapshot, {
       stopping: this.#stopping,
       isLast: (taskID) => snapshot.get("task", taskID)?.status.renewed === true,
       revision: this.#mesh.revision,

@@ -8,11 +8,12 @@ import { makeOverlay, makePort, type ServiceInit } from "../../shared/cluster/te
 import { type MeshTable, meshOf } from "../../shared/mesh/mesh-table.ts";
 import { SimulatedCluster } from "../orchestrator/testing/simulated-cluster.ts";
 import type { StoreEvent } from "../store/store.ts";
-import { type Delays, delayedTasks, planDelays, releasedTasks } from "./drain.ts";
+import { type Delays, delayedTasks, planDelays, unrecordedReleases } from "./drain.ts";
 import { updateLast } from "./mesh/last-tasks.ts";
 import { NO_CLUSTER_MESH, updateMesh } from "./mesh/mesh-of-store.ts";
 import { stoppingEndpoints } from "./mesh/queries.ts";
 import { assignmentsOfNode } from "./node-assignments.ts";
+import { recordReleases } from "./release-writer.ts";
 
 const NODES = ["n1", "n2", "n3"];
 const LAN = "lan";
@@ -102,8 +103,7 @@ class Kernels {
     const snapshot = store.view();
     const here = snapshot.list("node").filter(({ status }) => status.state === "ready");
     for (const { id } of here) if (!this.late.has(id)) this.#applied.set(id, this.#mesh);
-    const serving = { lost: NO_EVIDENCE.lost, released: releasedTasks(this.delays) };
-    const last = updateLast(new Map(), snapshot, serving, "all");
+    const last = updateLast(new Map(), snapshot, NO_EVIDENCE, "all");
     this.#mesh = updateMesh(this.#mesh, snapshot, { ...NO_EVIDENCE, last }, "all");
     this.delays = planDelays(this.delays, {
       stopping: stoppingEndpoints(snapshot, this.#mesh),
@@ -113,7 +113,9 @@ class Kernels {
       expectedUntil: 0,
       now: clock.monotonic(),
     });
-    const delayed = delayedTasks(this.delays);
+    const unrecorded = unrecordedReleases(this.delays, snapshot);
+    void store.update((tx) => recordReleases(tx, unrecorded));
+    const delayed = new Set([...delayedTasks(this.delays), ...unrecorded]);
     this.#cluster.isLast = ({ id }) => last.has(id);
     const assignments = here.flatMap(({ id }) => [
       ...assignmentsOfNode(snapshot, id, { delayed, last }),

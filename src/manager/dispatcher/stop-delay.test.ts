@@ -94,8 +94,8 @@ test("the last task that serves keeps its traffic until its node reports that it
   assert.equal(sent()?.isLast, undefined);
 });
 
-for (const leader of ["the same", "the next"])
-  test(`${leader} leader takes no order to stop back when the other tasks have to stop too`, async () => {
+for (const change of ["does not change", "changes before that", "changes after that"])
+  test(`no order to stop is taken back when the other tasks have to stop too, and the leader ${change}`, async () => {
     await using cluster = await LoopbackCluster.start();
     const agent = await cluster.startAgent("n1");
     const task = await publish(cluster, [agent]);
@@ -118,14 +118,15 @@ for (const leader of ["the same", "the next"])
     await stop(cluster, task);
     const sent = (id: string) => agent.tasks.find((each) => each.task.id === id);
     await eventually("ordered to stop", () => sent("t1")?.task.desiredState === "shutdown");
-    if (leader === "the next") {
+    if (change !== "changes before that") await stop(cluster, other);
+    if (change !== "does not change") {
       agent.applies = false;
       await cluster.stopManager();
       const sets = agent.taskSets;
       await cluster.startManager();
       await eventually("a new set", () => agent.taskSets > sets);
     }
-    await stop(cluster, other);
+    if (change === "changes before that") await stop(cluster, other);
     await eventually("the last", () => sent("t2")?.isLast === true);
     const states = agent.mesh?.networks[0]?.services[0]?.endpoints.map(({ taskID, state }) => [
       taskID,
@@ -136,6 +137,26 @@ for (const leader of ["the same", "the next"])
       ["t2", "live"],
     ]);
   });
+
+test("a task gets no order to stop while the store cannot record that", async () => {
+  await using cluster = await LoopbackCluster.start();
+  const agent = await cluster.startAgent("n1");
+  const task = await publish(cluster, [agent]);
+  const update = cluster.store.update.bind(cluster.store);
+  let refusals = 0;
+  cluster.store.update = (write) =>
+    update((tx) => {
+      const result = write(tx);
+      if (tx.get("task", task.id)?.isReleased !== true) return result;
+      refusals += 1;
+      throw new Error("the disk is full");
+    });
+  await stop(cluster, task);
+  await eventually("a refused write", () => refusals > 0);
+  await isDelayed(cluster, agent);
+  cluster.store.update = update;
+  await eventually("ordered to stop", () => desiredState(agent) === "shutdown");
+});
 
 test("a node that went away is not waited for", async () => {
   await using cluster = await LoopbackCluster.start();

@@ -1,7 +1,7 @@
 /** Keeps the delays of stopping tasks between the dispatcher's passes, with a timer for the next one that ends. */
-import type { Clock, Timer } from "../../base/clock.ts";
+import type { Timer } from "../../base/clock.ts";
 import type { TaskID } from "../../base/ids.ts";
-import type { Logger } from "../../base/logger.ts";
+import type { Snapshot } from "../store/store.ts";
 import {
   type DelayFacts,
   type Delays,
@@ -9,30 +9,24 @@ import {
   nextDelayDeadline,
   overdueTasks,
   planDelays,
-  releasedTasks,
+  unrecordedReleases,
 } from "./drain.ts";
+import { ReleaseWriter, type ReleaseWriterComponents } from "./release-writer.ts";
 
-export interface StopDelaysComponents {
-  readonly clock: Clock;
-  readonly log: Logger;
+export interface StopDelaysComponents extends ReleaseWriterComponents {
   /** A delay may have ended without an event. */
   readonly onDue: () => void;
 }
 
 export class StopDelays {
   readonly #components: StopDelaysComponents;
+  readonly #writer: ReleaseWriter;
   #delays: Delays = new Map();
-  /** The tasks that were stopping when this leader began. The earlier one may have released them. */
-  #inherited: readonly TaskID[] | undefined;
   #timer: Timer | undefined;
 
   constructor(components: StopDelaysComponents) {
     this.#components = components;
-  }
-
-  /** Tasks that may have got the order to stop. */
-  get released(): ReadonlySet<TaskID> {
-    return new Set([...releasedTasks(this.#delays), ...(this.#inherited ?? [])]);
+    this.#writer = new ReleaseWriter(components);
   }
 
   /** Whether a task waits for the confirmation of a node. */
@@ -40,24 +34,27 @@ export class StopDelays {
     return delayedTasks(this.#delays).size > 0;
   }
 
-  /** Returns the tasks that must not stop yet, and those that may from now on. */
-  update(facts: Omit<DelayFacts, "now">): {
+  /** Returns the tasks that must not stop yet, and those that may from now on without a change of the store. */
+  update(
+    snapshot: Snapshot,
+    facts: Omit<DelayFacts, "now">,
+  ): {
     readonly delayed: ReadonlySet<TaskID>;
     readonly released: readonly TaskID[];
   } {
     const before = delayedTasks(this.#delays);
     const now = this.#components.clock.monotonic();
     this.#delays = planDelays(this.#delays, { ...facts, now });
-    this.#inherited = [...(this.#inherited ?? this.#delays.keys())].filter((id) =>
-      this.#delays.has(id),
-    );
     this.#armTimer({ ...facts, now });
-    const delayed = delayedTasks(this.#delays);
+    const unrecorded = unrecordedReleases(this.#delays, snapshot);
+    this.#writer.setDue(unrecorded);
+    const delayed = new Set([...delayedTasks(this.#delays), ...unrecorded]);
     return { delayed, released: [...before].filter((taskID) => !delayed.has(taskID)) };
   }
 
-  stop(): void {
+  stop(): Promise<void> {
     this.#timer?.cancel();
+    return this.#writer.stop();
   }
 
   #armTimer(facts: Pick<DelayFacts, "now" | "expectedUntil">): void {

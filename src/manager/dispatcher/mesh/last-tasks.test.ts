@@ -30,7 +30,11 @@ test("a stopping task is the last while no other serves and its successor is on 
     ["it is renewed", [{ ...TO_STOP, status: { renewed: true } }, NEXT], []],
     ["it is unhealthy itself", [{ ...TO_STOP, status: { unhealthy: true } }, NEXT], []],
     ["it has no network", [{ ...TO_STOP, networksAttachments: [] }, NEXT], []],
-    ["it may have been ordered to stop", [{ ...TO_STOP, id: "released" }, TO_STOP, NEXT], ["old"]],
+    [
+      "it may have been ordered to stop",
+      [{ ...TO_STOP, id: "o2", isReleased: true }, TO_STOP, NEXT],
+      ["old"],
+    ],
     ["it does not run yet", [{ ...TO_STOP, state: "starting" }, NEXT], []],
   ];
   for (const [what, tasks, expected] of rows) {
@@ -41,7 +45,7 @@ test("a stopping task is the last while no other serves and its successor is on 
       for (const init of tasks)
         tx.put("task", makeTask({ serviceID: "web", nodeID: "n1", ...init }));
     });
-    const facts = { lost: new Set<TaskID>(), released: new Set(["released" as TaskID]) };
+    const facts = { lost: new Set<TaskID>() };
     const last = updateLast(new Map(), store.view(), facts, "all");
     assert.deepEqual([...last.keys()].sort(), expected, what);
     const changes = { nodeIDs: new Set<string>(), networkIDs: new Set<string>() };

@@ -4,7 +4,6 @@
  * take long. So the last serving tasks keep accepting clients meanwhile (docs/internals/decisions/0020). Pure.
  */
 
-import type { TaskID } from "../../../base/ids.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
 import { isDownWith, isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { Snapshot } from "../../store/store.ts";
@@ -14,8 +13,6 @@ import type { MeshChange } from "./mesh-change.ts";
 
 /** The fields that decide whether a task serves. */
 export interface ServingFacts extends Pick<EndpointEvidence, "lost"> {
-  /** Tasks that may have got the order to stop, and are not called back. */
-  readonly released: ReadonlySet<TaskID>;
   readonly onDamage?: OnDamage;
 }
 
@@ -49,7 +46,7 @@ export function nodesBetween(a: LastTasks, b: LastTasks): readonly string[] {
 function lastOfService(
   snapshot: Snapshot,
   serviceID: string,
-  { lost, released }: ServingFacts,
+  { lost }: ServingFacts,
 ): readonly Task[] {
   const tasks = snapshot.tasksOfService(serviceID);
   // The usual case.
@@ -67,6 +64,8 @@ function lastOfService(
     (task) =>
       // The mesh has no connections for a task without a network. On the host's network it would wait for the host's own
       // connections.
-      task.networksAttachments.length > 0 && task.status.renewed !== true && !released.has(task.id),
+      task.networksAttachments.length > 0 &&
+      task.status.renewed !== true &&
+      task.isReleased !== true,
   );
 }

@@ -167,6 +167,8 @@ export interface Task extends ObjectMeta {
   readonly desiredState: TaskState;
   /** Written by the orchestrator. */
   readonly orchestration?: Orchestration;
+  /** Its node may have the order to stop it, so it never gets clients again. Written by the dispatcher. */
+  readonly isReleased?: true;
   /** Written by the allocator and the scheduler up to `assigned`, then by the agent through the dispatcher. */
   readonly status: TaskStatus;
   /** A copy of the service's endpoint, written by the allocator. */
