@@ -42,11 +42,7 @@ export function cutHolder(life: Life): Operation {
 
 export function moveAddresses(life: Life, to: Host): Operation {
   return planned(`move the floating addresses to ${to.name}`, async () => {
-    for (const address of floatingAddresses(life)) {
-      await until(async () => (await move(life, address, to)) === 0, {
-        what: `${address} to move`,
-      });
-    }
+    for (const address of floatingAddresses(life)) await to.execOk(moveCommand(life, address, to));
   });
 }
 
@@ -62,7 +58,7 @@ export function takePort(life: Life, host: Host): Operation {
       await stacks.deploy("blog");
       await life.settled();
       // Weft should refuse this, or undo it.
-      await move(life, floating, host);
+      await host.exec(moveCommand(life, floating, host));
       const app = stacks.apps.find((one) => one.name === name);
       if (app === undefined || app.labels["weft.hold"] === "true") return;
       await life.check({
@@ -87,7 +83,8 @@ export function takeProxyPorts(life: Life): Operation {
       for (const stack of NAMED_STACKS) await stacks.deploy(stack);
       await life.settled();
       await stacks.renameSite();
-      for (const address of floatingAddresses(life)) await move(life, address, host);
+      for (const address of floatingAddresses(life))
+        await host.exec(moveCommand(life, address, host));
       const named = runningApps(life).flatMap((app) => (app.host === undefined ? [] : app.name));
       await life.check({
         isExcused: ({ request }) =>
@@ -130,7 +127,6 @@ function floatingAddresses(life: Life): readonly string[] {
   return runningApps(life).flatMap((app) => floatingOf(app) ?? []);
 }
 
-/** Resolves with the command's exit status. */
-async function move({ cluster }: Life, address: string, to: Host): Promise<number> {
-  return (await to.exec([cluster.program, "floating", "move", address, to.name])).code;
+function moveCommand({ cluster }: Life, address: string, to: Host): readonly string[] {
+  return [cluster.program, "floating", "move", address, to.name];
 }
