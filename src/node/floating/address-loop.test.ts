@@ -5,25 +5,18 @@ import { systemClock } from "../../base/clock.ts";
 import { silentLogger } from "../../base/logger.ts";
 import { AddressLoop, type AddressLoopComponents } from "./address-loop.ts";
 import { electionOf, type Member } from "./election.ts";
+import type { Takeover } from "./flows/handover.ts";
 import { ADDRESS, macOf, member } from "./testing/members.ts";
 
-/** Node 1 decides to succeed the dead node 2. While it prepares its kernel, node 3 becomes `third`, and `macs` begin to answer. */
-async function takeSlowly(third: Member, macs: readonly string[] = []) {
-  const members = [member(1, "alive"), member(2, "dead", { term: 1 }), member(3, "alive")];
-  const ended = Promise.withResolvers<void>();
+/** The loop of node 1, which succeeds the dead node 2. `parts` has its LAN and its handover. */
+function startLoop(parts: object, third = () => member(3, "alive")) {
   let hasTaken = false;
   const components = {
     clock: systemClock,
     log: silentLogger,
-    lan: { probe: () => turn(members[2] === third ? macs : []) },
     holdings: { links: [], terms: new Map(), take: async () => void (hasTaken = true) },
-    flows: {
-      takeOver: (_: unknown, hold: () => Promise<void>) => {
-        members[2] = third;
-        return hold().finally(ended.resolve);
-      },
-    },
     situation: () => {
+      const members = [member(1, "alive"), member(2, "dead", { term: 1 }), third()];
       const election = electionOf(ADDRESS, members);
       const facts = { now: 0, isWanted: true, mac: macOf(1), isOnHost: hasTaken, returns: 0 };
       return { ...facts, self: election.contenders[0], election };
@@ -32,12 +25,28 @@ async function takeSlowly(third: Member, macs: readonly string[] = []) {
     reachesHalf: async () => true,
     onChange: () => {},
     onTaken: () => {},
+    ...parts,
   };
   const loop = new AddressLoop(components as unknown as AddressLoopComponents, ADDRESS);
   loop.markDirty();
+  return { loop, hasTaken: () => hasTaken };
+}
+
+/** While node 1 prepares its kernel, node 3 becomes `third`, and `macs` begin to answer. */
+async function takeSlowly(third: Member, macs: readonly string[] = []) {
+  const ended = Promise.withResolvers<void>();
+  let hasBegun = false;
+  const takeOver = (_: Takeover, hold: () => Promise<void>) => {
+    hasBegun = true;
+    return hold().finally(ended.resolve);
+  };
+  const { loop, hasTaken } = startLoop(
+    { lan: { probe: () => turn(hasBegun ? macs : []) }, flows: { takeOver } },
+    () => (hasBegun ? third : member(3, "alive")),
+  );
   await ended.promise;
   await loop.stop();
-  return { hasTaken, problem: loop.status.problem };
+  return { hasTaken: hasTaken(), problem: loop.status.problem };
 }
 
 test("a slow node takes an address that is still free", async () => {
@@ -56,4 +65,21 @@ test("a slow node leaves an address with its holder, which answers again after a
     hasTaken: false,
     problem: undefined,
   });
+});
+
+test("the handover of a node that was cut off learns when the real holder answers again", async (t) => {
+  const taken = Promise.withResolvers<Takeover>();
+  let macs: readonly string[] = [];
+  const takeOver = (takeover: Takeover, hold: () => Promise<void>) =>
+    hold().then(() => taken.resolve(takeover));
+  const { loop } = startLoop({
+    lan: { probe: () => turn(macs) },
+    flows: { takeOver },
+    reachesHalf: async () => false,
+  });
+  t.after(() => loop.stop());
+  const { hasRival } = await taken.promise;
+  assert.equal(await hasRival?.(), false);
+  macs = [macOf(2)];
+  assert.equal(await hasRival?.(), true);
 });
