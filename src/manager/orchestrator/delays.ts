@@ -11,6 +11,8 @@ export interface Moment {
 }
 
 export class Delays {
+  /** The monotonic time of the last failed write. */
+  writableSince = Number.NEGATIVE_INFINITY;
   /** For each object, the times of day with their monotonic times. */
   readonly #known = new Map<string, Map<number, number>>();
   readonly #states = new Map<string, number>();

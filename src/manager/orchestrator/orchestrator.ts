@@ -109,6 +109,9 @@ export class Orchestrator implements Startable {
     try {
       if (others.length > 0) await this.#reconcileSmall(others);
       if (first !== undefined) await this.#reconcileLarge(first);
+    } catch (error) {
+      this.#delays.writableSince = this.#clock.monotonic();
+      throw error;
     } finally {
       this.#armTimer();
     }

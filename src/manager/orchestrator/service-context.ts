@@ -82,6 +82,11 @@ export class Deadlines {
     return delayMs === 0 || this.#isPast(this.#delays.stateSince(nodeID, this.#moment) + delayMs);
   }
 
+  /** The same for the time since the orchestrator's last failed write. */
+  hasBeenWritable(delayMs: number): boolean {
+    return this.#isPast(this.#delays.writableSince + delayMs);
+  }
+
   planAgainIn(delayMs: number): void {
     this.#isPast(this.#moment.monotonicMs + delayMs);
   }

@@ -5,12 +5,12 @@
 import { onceForEach } from "../../../base/data/memo.ts";
 import { isTaskStateAtLeast, type Task } from "../../../shared/cluster/objects.ts";
 import { isShared, isWritable, keepsData } from "../../../shared/cluster/tasks/failover.ts";
-import { stopMsMaxOf } from "../../../shared/cluster/tasks/stop-times.ts";
 import { isDownWith, isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { followedVolumesOf, sourceOf } from "../../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../../store/store.ts";
 import type { ServiceContext } from "../service-context.ts";
 import { isOutOfReach } from "../slots/slots.ts";
+import { hasWaitedForStop } from "../slots/stop-wait.ts";
 
 /** A mount's data, and the node to which it belongs. */
 interface Storage {
@@ -55,14 +55,10 @@ function mayMeetOriginal({ nodes }: ServiceContext, snapshot: Snapshot, task: Ta
     .some((old) => old.slot === task.slot && !isOver(old) && isOutOfReach(old, nodes));
 }
 
-/** Only the time counts in which the task could have started, and the other one could have stopped. */
+/** Only the time counts in which the task could have started. */
 function hasWaited({ deadlines, nodes }: ServiceContext, task: Task, other: Task): boolean {
   if (!isTaskStateAtLeast(task.status.state, "assigned") || isOutOfReach(task, nodes)) return false;
-  const sinceMs = Math.max(Date.parse(task.updatedAt), Date.parse(other.updatedAt));
-  return (
-    deadlines.reached(task.id, sinceMs, stopMsMaxOf(other)) &&
-    deadlines.hasLasted(other.nodeID ?? "", stopMsMaxOf(other))
-  );
+  return hasWaitedForStop(deadlines, task, other);
 }
 
 /** The stopping tasks that the task has to wait for. Without a node, it counts those of all nodes. */

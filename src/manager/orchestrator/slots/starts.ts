@@ -4,7 +4,6 @@ import { onceForEach } from "../../../base/data/memo.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
 import { isOneShot } from "../../../shared/cluster/services/one-shot.ts";
 import { keepsData } from "../../../shared/cluster/tasks/failover.ts";
-import { stopMsMaxOf } from "../../../shared/cluster/tasks/stop-times.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { mayFollow } from "../jobs/one-shot-successors.ts";
 import { isWaiting } from "../placement/failover.ts";
@@ -18,6 +17,7 @@ import {
 import { isDelayOver } from "./restart-policy.ts";
 import type { SlotState } from "./slot-state.ts";
 import { byAge, hasEnded, hasStopped, isOutOfReach, type Slot, slotKeyOf } from "./slots.ts";
+import { hasWaitedForStop } from "./stop-wait.ts";
 
 export function startIn(context: SlotContext, slot: Slot): SlotState | undefined {
   const task = slot.wanted.find(
@@ -73,7 +73,5 @@ function isSlotFree(
     !mustLeave(other);
   if (isStopFirst(service) && slot.wanted.some(goesOn)) return false;
   const stopping = slot.tasks.filter((other) => !isWanted(other) && !hasStopped(other, nodes));
-  const stopMs = stopping.map(stopMsMaxOf).reduce((a, b) => Math.max(a, b), 0);
-  // Counts from the last change and not from the creation, since the image may have taken longer than the limit.
-  return stopping.length === 0 || deadlines.reached(task.id, Date.parse(task.updatedAt), stopMs);
+  return stopping.every((old) => hasWaitedForStop(deadlines, task, old));
 }
