@@ -18,8 +18,8 @@ export interface Delay {
   readonly until: number;
   /** The end of the wait for nodes without a session. */
   readonly absentUntil: number;
-  /** A released task stays released: a node that connects later must not call it back. */
-  readonly released: boolean;
+  /** A node that connects later does not begin the delay again. */
+  readonly isOver: boolean;
 }
 
 export type Delays = ReadonlyMap<TaskID, Delay>;
@@ -46,27 +46,25 @@ export function planDelays(before: Delays, facts: DelayFacts): Delays {
       revision: facts.revision,
       until: facts.now + CONFIRMATION_MS_MAX,
       absentUntil: facts.now + (facts.isLast(taskID) ? LAST_TASK_MS_MAX : CONFIRMATION_MS_MAX),
-      released: false,
+      isOver: false,
     };
     const isExpecting = facts.now < Math.min(facts.expectedUntil, delay.absentUntil);
     const isConfirmed = !isExpecting && confirmed >= delay.revision;
-    const released = delay.released || isConfirmed || facts.now >= delay.until;
-    after.set(taskID, { ...delay, released });
+    const isOver = delay.isOver || isConfirmed || facts.now >= delay.until;
+    after.set(taskID, { ...delay, isOver });
   }
   return after;
 }
 
-/** Tasks that must not stop yet. */
+/** Tasks that wait for the confirmation of a node. */
 export function delayedTasks(delays: Delays): ReadonlySet<TaskID> {
-  return new Set([...delays].filter(([, delay]) => !delay.released).map(([taskID]) => taskID));
+  return new Set([...delays].filter(([, delay]) => !delay.isOver).map(([taskID]) => taskID));
 }
 
-/** Tasks whose delay is over, and whose release is not in the store yet. They must not stop either. */
+/** Tasks whose delay is over, and whose release is not in the store yet. */
 export function unrecordedReleases(delays: Delays, snapshot: Snapshot): readonly TaskID[] {
   return [...delays]
-    .filter(
-      ([taskID, { released }]) => released && snapshot.get("task", taskID)?.isReleased !== true,
-    )
+    .filter(([taskID, { isOver }]) => isOver && snapshot.get("task", taskID)?.isReleased !== true)
     .map(([taskID]) => taskID);
 }
 
@@ -76,7 +74,7 @@ export function nextDelayDeadline(
   { now, expectedUntil }: Pick<DelayFacts, "now" | "expectedUntil">,
 ): number | undefined {
   const deadlines = [...delays.values()]
-    .filter((delay) => !delay.released)
+    .filter((delay) => !delay.isOver)
     .map(({ until, absentUntil }) => {
       const absentEnd = Math.min(expectedUntil, absentUntil);
       return now < absentEnd ? absentEnd : until;
@@ -87,6 +85,6 @@ export function nextDelayDeadline(
 /** Tasks whose delay has reached its limit. */
 export function overdueTasks(delays: Delays, now: number): readonly TaskID[] {
   return [...delays]
-    .filter(([, { released, until }]) => !released && now >= until)
+    .filter(([, { isOver, until }]) => !isOver && now >= until)
     .map(([taskID]) => taskID);
 }

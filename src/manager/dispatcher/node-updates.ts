@@ -153,7 +153,10 @@ export class NodeUpdates {
       );
     this.#areCertificatesDirty = false;
     this.#devices ??= wantedDevices(snapshot);
-    if (this.#mesh !== before) this.#stopping = stoppingEndpoints(snapshot, this.#mesh);
+    // A task may have to stop without a change of the mesh, if it was draining before.
+    const areTasksDirty = changes.mesh === "all" || changes.mesh.serviceIDs.size > 0;
+    if (this.#mesh !== before || areTasksDirty)
+      this.#stopping = stoppingEndpoints(snapshot, this.#mesh);
     const areNetworksDirty =
       changes.sessions === "all" || changes.mesh === "all" || changes.mesh.networkIDs.size > 0;
     for (const session of sessions.values()) {

@@ -1,6 +1,8 @@
 /**
  * Records in the store that tasks are released, before they get their order to stop. A later leader reads this, so it sends
  * no client to a task that may have its stop signal.
+ *
+ * A task can become its service's last one during the write, and get clients again. So a released task still needs its delay.
  */
 import type { Clock } from "../../base/clock.ts";
 import type { TaskID } from "../../base/ids.ts";
@@ -20,6 +22,7 @@ export class ReleaseWriter {
   readonly #store: Store;
   readonly #loop: Reconciler;
   #due: readonly TaskID[] = [];
+  #isStopped = false;
 
   constructor({ store, clock, log }: ReleaseWriterComponents) {
     this.#store = store;
@@ -37,12 +40,14 @@ export class ReleaseWriter {
   }
 
   stop(): Promise<void> {
+    this.#isStopped = true;
     return this.#loop.stop();
   }
 
   async #write(): Promise<void> {
     const view = this.#store.view();
     for (const batch of batchesOf(this.#due, (taskID) => view.get("task", taskID))) {
+      if (this.#isStopped) return;
       await this.#store.update((tx) => recordReleases(tx, batch));
     }
   }

@@ -138,24 +138,41 @@ for (const change of ["does not change", "changes before that", "changes after t
     ]);
   });
 
-test("a task gets no order to stop while the store cannot record that", async () => {
+for (const end of ["the store accepts it", "its network is removed"])
+  test(`a task whose release is refused gets no order to stop until ${end}`, async () => {
+    await using cluster = await LoopbackCluster.start();
+    const agent = await cluster.startAgent("n1");
+    const task = await publish(cluster, [agent]);
+    const update = cluster.store.update.bind(cluster.store);
+    let refusals = 0;
+    cluster.store.update = (write) =>
+      update((tx) => {
+        const result = write(tx);
+        if (tx.get("task", task.id)?.isReleased !== true) return result;
+        refusals += 1;
+        throw new Error("the disk is full");
+      });
+    await stop(cluster, task);
+    await eventually("a refused write", () => refusals > 0);
+    await isDelayed(cluster, agent);
+    if (end === "the store accepts it") cluster.store.update = update;
+    else await update((tx) => tx.delete("network", task.networksAttachments[0]?.network.id ?? ""));
+    await eventually("ordered to stop", () => desiredState(agent) === "shutdown");
+  });
+
+test("a task that got no connections even before it had to stop is recorded as released too", async () => {
   await using cluster = await LoopbackCluster.start();
   const agent = await cluster.startAgent("n1");
-  const task = await publish(cluster, [agent]);
-  const update = cluster.store.update.bind(cluster.store);
-  let refusals = 0;
-  cluster.store.update = (write) =>
-    update((tx) => {
-      const result = write(tx);
-      if (tx.get("task", task.id)?.isReleased !== true) return result;
-      refusals += 1;
-      throw new Error("the disk is full");
-    });
+  const running = await publish(cluster, [agent]);
+  const task: Task = { ...running, status: { ...running.status, interrupted: true } };
+  const other = { ...task, id: "t2" as Task["id"], networksAttachments: [] };
+  await cluster.store.update((tx) => {
+    for (const each of [task, other]) tx.put("task", each);
+  });
+  await eventually("draining", () => endpointState(agent) === "draining");
   await stop(cluster, task);
-  await eventually("a refused write", () => refusals > 0);
-  await isDelayed(cluster, agent);
-  cluster.store.update = update;
   await eventually("ordered to stop", () => desiredState(agent) === "shutdown");
+  assert.equal(cluster.store.view().get("task", task.id)?.isReleased, true);
 });
 
 test("a node that went away is not waited for", async () => {

@@ -22,6 +22,7 @@ export class StopDelays {
   readonly #components: StopDelaysComponents;
   readonly #writer: ReleaseWriter;
   #delays: Delays = new Map();
+  #delayed: ReadonlySet<TaskID> = new Set();
   #timer: Timer | undefined;
 
   constructor(components: StopDelaysComponents) {
@@ -34,7 +35,7 @@ export class StopDelays {
     return delayedTasks(this.#delays).size > 0;
   }
 
-  /** Returns the tasks that must not stop yet, and those that may from now on without a change of the store. */
+  /** Returns the tasks that must not stop yet, and those that may from now on. */
   update(
     snapshot: Snapshot,
     facts: Omit<DelayFacts, "now">,
@@ -42,13 +43,14 @@ export class StopDelays {
     readonly delayed: ReadonlySet<TaskID>;
     readonly released: readonly TaskID[];
   } {
-    const before = delayedTasks(this.#delays);
+    const before = this.#delayed;
     const now = this.#components.clock.monotonic();
     this.#delays = planDelays(this.#delays, { ...facts, now });
     this.#armTimer({ ...facts, now });
     const unrecorded = unrecordedReleases(this.#delays, snapshot);
     this.#writer.setDue(unrecorded);
     const delayed = new Set([...delayedTasks(this.#delays), ...unrecorded]);
+    this.#delayed = delayed;
     return { delayed, released: [...before].filter((taskID) => !delayed.has(taskID)) };
   }
 

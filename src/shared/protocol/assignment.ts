@@ -29,8 +29,8 @@ import type { NodeCertificates } from "./host-certificates.ts";
 export interface TaskAssignment {
   /**
    * The stored task, except for `desiredState`, which is what the agent may do now. A task that must stop keeps its old
-   * state until every reachable node has confirmed that it forwards no new connection there. An unhealthy task must stop
-   * from then on, although the store still wants it to run.
+   * state until every reachable node has confirmed that it forwards no new connection there, and the store has its
+   * release. An unhealthy task must stop from then on, although the store still wants it to run.
    */
   readonly task: Task;
   readonly registryAuth?: string;
