@@ -1,4 +1,5 @@
 /** Moves two floating addresses between a lab's hosts, as the holder's state machine would. */
+import { setTimeout as pause } from "node:timers/promises";
 import { isOfIPv6 } from "../../../src/base/net/ip-address.ts";
 import { NO_INGRESS } from "../../../src/shared/mesh/mesh.ts";
 import { type Host, inNamespace, LAN, type Lab, lan6, SUBNET, SUBNET6 } from "../datapath/lab.ts";
@@ -61,15 +62,30 @@ export class Moves {
   }
 
   async move(from: Host, to: Host, { whenReady, whenBothHold }: MoveHooks = {}): Promise<void> {
+    // The move ends also if a hook fails. The next test would wait for an unfinished one for ever.
+    const failures: unknown[] = [];
+    const note = (error: unknown) => failures.push(error);
     for (const address of FLOATING) {
       await to.handover({
         step: "take",
         move: { address, from: from.node.index, isPlanned: true },
       });
-      await whenReady?.();
+      await whenReady?.().catch(note);
       await this.hold(to, address);
-      await whenBothHold?.(address);
+      await whenBothHold?.(address).catch(note);
       await Promise.all([to.handover({ step: "held" }), release(from, address, to)]);
+    }
+    if (failures.length > 0) throw failures[0];
+  }
+
+  /** The old holder gives the address up, and the new one moves the flows only `delayMs` later. */
+  async moveSlowly(from: Host, to: Host, delayMs: number): Promise<void> {
+    for (const address of FLOATING) {
+      const move = { address, from: from.node.index, isPlanned: true };
+      await to.handover({ step: "take", move });
+      await this.hold(to, address);
+      await Promise.all([release(from, address, to), pause(delayMs)]);
+      await to.handover({ step: "held" });
     }
   }
 

@@ -2,6 +2,8 @@
 import assert from "node:assert/strict";
 import { after, afterEach, before, describe, it } from "node:test";
 import { PATIENCE } from "../../../src/lab/patience.ts";
+import { until } from "../../../src/lab/until.ts";
+import { FORGET_MS } from "../../../src/node/floating/flows/old-holder.ts";
 import type { FlowReport } from "../../support/kept/client.ts";
 import { FLOW_KINDS, type FlowKind } from "../../support/kept/flows.ts";
 import { broken, flowsTo, type KeptClients } from "../../support/kept/kept-clients.ts";
@@ -199,6 +201,19 @@ for (const hook of ["newest", "none"] as const) {
         await move(1);
         const tasks = (await clients.open(flows)).map(({ task }) => task);
         assert.deepEqual(new Set(tasks), new Set(Object.values(TASK_OF)));
+      });
+
+    // This test takes most of a minute, so it runs only once too.
+    if (hook !== "none")
+      it("keeps the old holder's entries until a slow new holder has moved the flows", async () => {
+        await openToAllTasks();
+        const [from, to, third] = hosts;
+        const entries = () => from.run("conntrack", "-L", "-p", "tcp", "--orig-dst", FLOATING[0]);
+        assert.notEqual(await entries(), "");
+        hosts = [to, from, third];
+        await floating.moves.moveSlowly(from, to, FORGET_MS + 2_000);
+        await survive();
+        await until(async () => (await entries()) === "", { what: "the old entries to end" });
       });
 
     it("resets the TCP connections at a dead holder's own address when it returns", async () => {

@@ -12,14 +12,14 @@ import type { Mesh } from "../../../shared/mesh/mesh.ts";
 import { listOfHolder, targetsOf } from "./lists.ts";
 import type { Answer, MovingFlow } from "./messages.ts";
 import type { HandoverHere } from "./own-tasks.ts";
-import { GUARD_TCP } from "./rules.ts";
+import { GUARD_TCP, MOVE_S } from "./rules.ts";
 
 /** The address is dropped after this time if the new holder has not asked for the last list. */
 const CLOSE_WAIT_MS = 3_000;
 /** The release ends after this time if the new holder has not finished. */
 const END_WAIT_MS = 10_000;
-/** The entries stay this long after the release, for neighbours that learn slowly, and for a successor that asks late. */
-const FORGET_MS = 15_000;
+/** The entries stay this long after the release and the handover's end, for neighbours that learn slowly, and for a successor that asks late. */
+export const FORGET_MS = 15_000;
 /** New connections of such neighbours are dropped this long. They would be in no list. */
 const CLOSED_S = 30;
 
@@ -59,7 +59,9 @@ export class OldHolder {
       closed: Promise.withResolvers(),
       ended: Promise.withResolvers(),
     };
-    this.#begun.set(here.handover.address, begun);
+    const { address } = here.handover;
+    this.#begun.set(address, begun);
+    if (this.#forgetting.has(address)) this.#forgetLater(address);
     return { flows: await this.#listed(here), ticket };
   }
 
@@ -78,6 +80,7 @@ export class OldHolder {
   async end({ handover, tables }: HandoverHere, ticket: number | undefined): Promise<void> {
     const { closed, ended } = this.#begunWith(handover.address, ticket);
     this.#begun.delete(handover.address);
+    if (this.#forgetting.has(handover.address)) this.#forgetLater(handover.address);
     closed.resolve();
     await tables.clear(handover, "guarded").finally(ended.resolve);
   }
@@ -85,9 +88,7 @@ export class OldHolder {
   async release(address: string, drop: () => Promise<void>): Promise<void> {
     const { clock } = this.#components;
     const begun = this.#begun.get(address);
-    this.keepEntries(address);
-    const timer = clock.timer("forget flows", FORGET_MS, () => void this.forget(address));
-    this.#forgetting.set(address, timer);
+    this.#forgetLater(address);
     if (begun !== undefined) await within(clock, CLOSE_WAIT_MS, begun.closed.promise);
     await drop();
     if (begun !== undefined) await within(clock, END_WAIT_MS, begun.ended.promise);
@@ -113,6 +114,15 @@ export class OldHolder {
     } catch (error) {
       log.warn("cannot forget the flows of a released address", { address, error });
     }
+  }
+
+  /** Replies return through this node until the handover ends. Without an entry, a reply ends in a reset. */
+  #forgetLater(address: string): void {
+    const { clock } = this.#components;
+    const delayMs = this.#begun.has(address) ? MOVE_S * 1_000 : FORGET_MS;
+    this.#forgetting.get(address)?.cancel();
+    const timer = clock.timer("forget flows", delayMs, () => void this.forget(address));
+    this.#forgetting.set(address, timer);
   }
 
   async #listed({ handover, mesh }: HandoverHere): Promise<MovingFlow[]> {
