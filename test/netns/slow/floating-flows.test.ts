@@ -203,7 +203,7 @@ for (const hook of ["newest", "none"] as const) {
         assert.deepEqual(new Set(tasks), new Set(Object.values(TASK_OF)));
       });
 
-    // This test takes most of a minute, so it runs only once too.
+    // This test takes most of a minute, so it runs only with flow offload.
     if (hook !== "none")
       it("keeps the old holder's entries until a slow new holder has moved the flows", async () => {
         await openToAllTasks();

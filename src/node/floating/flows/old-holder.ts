@@ -18,7 +18,7 @@ import { GUARD_TCP, MOVE_S } from "./rules.ts";
 const CLOSE_WAIT_MS = 3_000;
 /** The release ends after this time if the new holder has not finished. */
 const END_WAIT_MS = 10_000;
-/** The entries stay this long after the release and the handover's end, for neighbours that learn slowly, and for a successor that asks late. */
+/** Neighbours may learn slowly, and a successor may ask late. So the entries outlast both release and handover by this time. */
 export const FORGET_MS = 15_000;
 /** New connections of such neighbours are dropped this long. They would be in no list. */
 const CLOSED_S = 30;

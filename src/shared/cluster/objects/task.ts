@@ -167,7 +167,7 @@ export interface Task extends ObjectMeta {
   readonly desiredState: TaskState;
   /** Written by the orchestrator. */
   readonly orchestration?: Orchestration;
-  /** Its node may have the order to stop it, so it never gets clients again. Written by the dispatcher. */
+  /** The task's node may have the order to stop, so the task gets no more clients. Written by the dispatcher. */
   readonly isReleased?: true;
   /** Written by the allocator and the scheduler up to `assigned`, then by the agent through the dispatcher. */
   readonly status: TaskStatus;
