@@ -5,6 +5,7 @@ import { whyNot } from "./datapath/lab.ts";
 import { certificateCases } from "./proxy/certificate-cases.ts";
 import { entranceCases } from "./proxy/entrance-cases.ts";
 import { optionCases } from "./proxy/option-cases.ts";
+import { overtakenCases } from "./proxy/overtaken-cases.ts";
 import { processCases } from "./proxy/process-cases.ts";
 import { enterEmptyNamespace } from "./proxy/proxy-host.ts";
 import { requestCases } from "./proxy/request-cases.ts";
@@ -13,6 +14,7 @@ import { spellingCases } from "./proxy/spelling-cases.ts";
 describe("the proxy", { skip: whyNot() }, () => {
   before(enterEmptyNamespace);
   describe("requests", () => requestCases());
+  describe("overtaken requests", () => overtakenCases());
   describe("spellings", () => spellingCases());
   describe("certificates", () => certificateCases());
   describe("options", () => optionCases());

@@ -238,7 +238,8 @@ ${connecting}
   http-request redirect code 308 location https://%[var(txn.host)]${port}%[pathq] if { var(txn.scheme) -m str http } { var(txn.route) -m end |redirect }
   http-request set-var(txn.id) var(txn.index),map(${map("services")}),field(1,|)
 ${optionRules(directory, authRules(directory))}
-  http-request lua.await-task if ${has("waiting")}
+  # The last task may have left during a password check, so this rule reads the flags again.
+  http-request lua.await-task if { var(txn.index),map(${map("services")}),field(2,|) -m sub ${FLAGS.waiting} }
 
   # The condition tries each cookie of that name. Services at other paths of the host set it too.
   http-request set-var(txn.backend) be_name if ${has("sticky")}

@@ -5,6 +5,12 @@ import { type Server, type Tables, targetOf } from "./desired-tables.ts";
 import { MAPS, mapFile } from "./haproxy-tables.ts";
 import type { Command } from "./runtime-api.ts";
 
+/**
+ * Waits for the requests that are in the middle of the rules, and may have read an earlier state. HAProxy has no command
+ * for that purpose. But it answers this one only when every other thread has finished its current work.
+ */
+const AWAIT_THREADS: Command = { line: "show fd 0", answer: /^/ };
+
 /** Additions come before removals, so that each request in between finds a route and a server. */
 export function tableCommands(directory: string, actual: Tables, desired: Tables): Command[] {
   const first: Command[] = [];
@@ -34,7 +40,8 @@ export function tableCommands(directory: string, actual: Tables, desired: Tables
     if (name === "routes") keys.sort((a, b) => narrowestFirst(b, a));
     return keys.map((key) => ({ line: `del map ${mapFile(directory, name)} ${key}` }));
   });
-  return [...first, ...added, ...removed, ...last];
+  const removals = [removed, last].filter((commands) => commands.length > 0);
+  return [...first, ...added, ...removals.flatMap((commands) => [AWAIT_THREADS, ...commands])];
 }
 
 /** A wide route must not get the requests of a protected one within it, not even for a moment. */

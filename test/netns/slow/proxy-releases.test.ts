@@ -6,6 +6,7 @@ import { whyNot } from "../datapath/lab.ts";
 import { certificateCases } from "../proxy/certificate-cases.ts";
 import { entranceCases } from "../proxy/entrance-cases.ts";
 import { optionCases } from "../proxy/option-cases.ts";
+import { overtakenCases } from "../proxy/overtaken-cases.ts";
 import { processCases } from "../proxy/process-cases.ts";
 import { enterEmptyNamespace } from "../proxy/proxy-host.ts";
 import { requestCases } from "../proxy/request-cases.ts";
@@ -23,6 +24,7 @@ for (const { release, skip, root } of roots) {
   describe(`the proxy of ${release}`, { skip: skip ?? false }, () => {
     before(enterEmptyNamespace);
     describe("requests", () => requestCases(root));
+    describe("overtaken requests", () => overtakenCases(root));
     describe("spellings", () => spellingCases(root));
     describe("certificates", () => certificateCases(root));
     describe("options", () => optionCases(root));
