@@ -101,3 +101,9 @@ test("a task that loses one of its routes keeps its connections", () => {
   );
   assert.equal(tables.servers.get("h1")?.get("s0")?.state, "draining");
 });
+
+test("requests that wait in the compressing backend get the next task, also without the option", () => {
+  const compressed = { ...route("a", "10.0.0.1"), options: { compress: true } } as const;
+  const waiting = tablesOf([{ ...compressed, servers: [], awaited: true }], tablesOf([compressed]));
+  assert.ok(linesFor(waiting, [route("a", "10.0.0.2")]).includes("set server c0/s1 state ready"));
+});
