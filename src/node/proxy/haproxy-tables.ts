@@ -5,6 +5,8 @@ import { join } from "node:path";
 export const MAPS = [
   /** The host's networks at which connections are accepted. */
   "addresses",
+  /** `ROUTE_ID` → the ID of its users. A password begins before a further network is allowed. */
+  "locks",
   /** `networkKeys` of the host's addresses at which a service is answered. */
   "bound",
   /** `networkKeys` of a service's allowed clients. */
@@ -17,8 +19,6 @@ export const MAPS = [
   "proxies",
   /** The networks of `ProxySettings.trustProxyProtocol`. */
   "balancers",
-  /** `ROUTE_ID` → the ID of its users */
-  "locks",
   /** `ROUTE_ID` → `optionsEntry` */
   "options",
   /** `12` → `ROUTE_ID|FLAGS` */
@@ -48,6 +48,9 @@ export const FLAGS = {
   sticky: "s",
   waiting: "w",
 } as const;
+
+/** The flags with which a route refuses some requests. */
+export const LIMITING_FLAGS = [FLAGS.allow, FLAGS.bound, FLAGS.paths] as const;
 
 /** Each route has a backend for HTTP/1.1, one for gRPC, and one that compresses. The index follows the letter. */
 export const BACKEND_KINDS = ["h", "g", "c"] as const;

@@ -2,7 +2,8 @@
 
 import { serverArguments } from "./backend-config.ts";
 import { type Server, type Tables, targetOf } from "./desired-tables.ts";
-import { MAPS, mapFile } from "./haproxy-tables.ts";
+import { mapFile } from "./haproxy-tables.ts";
+import { mapSteps } from "./map-steps.ts";
 import type { Command } from "./runtime-api.ts";
 
 /**
@@ -27,26 +28,13 @@ export function tableCommands(directory: string, actual: Tables, desired: Tables
       if (server.state !== "ready") last.push({ line: `set server ${path} state maint` });
     }
   }
-  const added = MAPS.flatMap((name) => {
-    const had = actual.maps[name];
-    const changed = [...desired.maps[name]].filter(([key, value]) => had.get(key) !== value);
-    if (name === "routes") changed.sort(([a], [b]) => narrowestFirst(a, b));
-    return changed.map(([key, value]) => ({
-      line: `${had.has(key) ? "set" : "add"} map ${mapFile(directory, name)} ${key} ${value}`,
-    }));
-  });
-  const removed = MAPS.toReversed().flatMap((name) => {
-    const keys = [...actual.maps[name].keys()].filter((key) => !desired.maps[name].has(key));
-    if (name === "routes") keys.sort((a, b) => narrowestFirst(b, a));
-    return keys.map((key) => ({ line: `del map ${mapFile(directory, name)} ${key}` }));
-  });
-  const removals = [removed, last].filter((commands) => commands.length > 0);
-  return [...first, ...added, ...removals.flatMap((commands) => [AWAIT_THREADS, ...commands])];
-}
-
-/** A wide route must not get the requests of a protected one within it, not even for a moment. */
-function narrowestFirst(a: string, b: string): number {
-  return Number(a.startsWith("*")) - Number(b.startsWith("*")) || b.length - a.length;
+  const ofMaps = mapSteps(actual.maps, desired.maps).map((step) =>
+    step.map(({ verb, map, key, value = "" }) => ({
+      line: `${verb} map ${mapFile(directory, map)} ${key} ${value}`.trimEnd(),
+    })),
+  );
+  const steps = [first, ...ofMaps, last].filter((step) => step.length > 0);
+  return steps.flatMap((step) => [...step, AWAIT_THREADS]);
 }
 
 function enabling(path: string, before: Server | undefined, server: Server): readonly Command[] {

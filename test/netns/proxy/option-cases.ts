@@ -2,11 +2,16 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
 import { once } from "node:events";
+import { createServer } from "node:net";
+import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { buffer } from "node:stream/consumers";
 import { after, before, it } from "node:test";
 import { createGunzip, gunzipSync } from "node:zlib";
+import { CHECK_SOCKET } from "../../../src/node/proxy/auth/auth-rules.ts";
 import { findHAProxy } from "../../../src/node/proxy/haproxy-program.ts";
+import { rootDirectory } from "../../../src/node/proxy/haproxy-tables.ts";
+import type { ProxyRoute } from "../../../src/node/proxy/proxy.ts";
 import { readHtpasswd, type UserLists } from "../../../src/shared/cluster/routes/htpasswd.ts";
 import type { RouteOptions } from "../../../src/shared/cluster/routes/http-labels.ts";
 import { ask, askHTTP2, askRaw, http2Session, respond, startLoad, webSocket } from "./clients.ts";
@@ -213,6 +218,30 @@ export function optionCases(root?: string): void {
     assert.deepEqual([await ask(url, login("B")), await ask(url, login("m"))], ["401", "task"]);
     await host.apply(routes, { userLists: new Map([["a/users", []]]) });
     assert.deepEqual([await ask(url, login("m")), await ask("http://a.test/")], ["503", "task"]);
+  });
+
+  it("ends a check without a verdict if another limit replaces the password", async () => {
+    const task = await host.task("task");
+    const [locked, userLists] = [{ options: { auth: "users" } }, usersOf("s")];
+    const a = (more: Partial<ProxyRoute> = {}) => route("a", [task], more);
+    for (const [routes, expected] of [
+      [[a()], "task"],
+      [[a({ allow: ["192.0.2.0/24"] })], "503"],
+      [[a(), a({ ...locked, name: "admin", path: "/admin" })], "503"],
+      [[a({ hosts: ["b.test"] }), a({ ...locked, name: "admin" })], "503"],
+    ] as const) {
+      await host.apply([a(locked)], { userLists });
+      // The test takes the daemon's place, to hold the check until the routes have changed.
+      await host.restartDaemon();
+      const path = join(rootDirectory(host.directory), CHECK_SOCKET);
+      const checker = createServer().listen({ path, writableAll: true });
+      const answer = ask("http://a.test/admin", login("s", "wrong"));
+      const [question] = await once(checker, "connection");
+      checker.close();
+      await host.apply(routes, { userLists });
+      question.resume().end("again\n");
+      assert.equal(await answer, expected, JSON.stringify(routes));
+    }
   });
 
   it("loses no request and no WebSocket when options change", async () => {

@@ -3,7 +3,7 @@
  * a thread for each bcrypt. So it asks the daemon, and remembers the accepted credentials. It never has a hash.
  */
 
-import { mapFile } from "../haproxy-tables.ts";
+import { LIMITING_FLAGS, mapFile } from "../haproxy-tables.ts";
 import { luaScript } from "../lua/scripts.ts";
 
 /** The daemon's socket for the checks, in HAProxy's root directory. */
@@ -39,6 +39,9 @@ export function authRules(directory: string): string {
 export function authScript(directory: string): string {
   return luaScript("auth", {
     LOCKS_MAP: mapFile(directory, "locks"),
+    ROUTES_MAP: mapFile(directory, "routes"),
+    SERVICES_MAP: mapFile(directory, "services"),
+    LIMITS: LIMITING_FLAGS.join(""),
     NO_USERS,
     CHECK_SOCKET,
     CHECK_SECONDS,
