@@ -4,6 +4,7 @@
  */
 import type { Tables } from "./desired-tables.ts";
 import { LIMITING_FLAGS, MAPS, type MapName } from "./haproxy-tables.ts";
+import { foldedPrefixes } from "./nested-routes.ts";
 
 export interface MapChange {
   readonly verb: "add" | "set" | "del";
@@ -68,7 +69,10 @@ function narrowestFirst(changes: Step): readonly Step[] {
   return Array.from(steps.values(), (step) => step.map(({ change }) => change));
 }
 
-function rankOf({ map, key }: MapChange): readonly [wildcard: number, width: number, map: number] {
-  const [host = "", ...segments] = key.split("/");
-  return [Number(host.includes("*")), -segments.length, MAPS.indexOf(map)];
+function rankOf({ map, key }: MapChange): readonly [kind: number, width: number, map: number] {
+  // The entries for the segments above a route refuse nothing, and only lead to that route's entry.
+  if (key.endsWith("?")) return [-1, 0, 0];
+  const [host = ""] = key.split("/");
+  const depth = foldedPrefixes(key.slice(host.length)).length;
+  return [Number(host.includes("*")), -depth, MAPS.indexOf(map)];
 }

@@ -55,7 +55,7 @@ function ownersOf(routes: ReadonlyMap<number, ProxyRoute>): ReadonlyMap<string, 
 }
 
 /** `/`, `/a/` and `/a/b/` for `/A%2Fb`: the path as the most lenient program reads it. The Lua function `folded` does the same. */
-function foldedPrefixes(path = ""): readonly string[] {
+export function foldedPrefixes(path = ""): readonly string[] {
   const segments = decoded(decoded(path))
     .replaceAll(/[^\w.~/\\-]/g, (byte) => `%${byte.charCodeAt(0).toString(16).padStart(2, "0")}`)
     .toLowerCase()

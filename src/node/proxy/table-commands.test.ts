@@ -84,3 +84,16 @@ test("a network that is allowed only with a password always needs it", () => {
 test("a path stays served while open routes come and go around it", () => {
   assertSteady(layouts([{}]), true);
 });
+
+test("an inner route precedes the guard of its spellings, and the whole guard precedes the outer route", () => {
+  const routes = [
+    { ...PLAIN, path: "/app" },
+    { ...PLAIN, name: "admin", path: "/app/a%2Fb" },
+  ];
+  const guard = tablesOf(routes).maps.nested;
+  assert.equal(guard.size, 3);
+  for (const maps of [...statesBetween([], routes), ...statesBetween(routes, [])]) {
+    if (maps.routes.has("a.test/app/")) assert.deepEqual(maps.nested, guard);
+    if (maps.nested.has("0:a.test/app/a/b/")) assert.ok(maps.routes.has("a.test/app/a%2Fb/"));
+  }
+});
