@@ -2,7 +2,9 @@
 import { connect, createServer, type Socket } from "node:net";
 import { buffer } from "node:stream/consumers";
 import { systemClock } from "../../../src/base/clock.ts";
+import type { Nft } from "../../../src/kernel/nft/nft.ts";
 import { runTool } from "../../../src/kernel/system/run.ts";
+import { PATIENCE } from "../../../src/lab/patience.ts";
 import type { FlowPeers, Takeover } from "../../../src/node/floating/flows/handover.ts";
 import { HostHandover } from "../../../src/node/floating/flows/host-handover.ts";
 import type { TablesComponents } from "../../../src/node/floating/flows/tables.ts";
@@ -42,7 +44,7 @@ export async function perform(
     case "mesh":
       mesh = call.mesh;
       handover ??= new HostHandover(
-        { ...components, clock: systemClock },
+        { ...components, nft: withPatientGuard(components.nft), clock: systemClock },
         peersOf(call.nodeID, `${directory}/node-`),
       );
       return;
@@ -76,6 +78,15 @@ export async function perform(
     case "reset":
       return await handover?.reset();
   }
+}
+
+/** In an emulator a handover takes longer than UDP flows wait for it. So that wait grows like the lab's other limits. */
+function withPatientGuard(nft: Nft): Nft {
+  const longer = (seconds: string) => `${Number(seconds) * PATIENCE}`;
+  return {
+    run: (transaction) => nft.run(transaction.replace(/(?<=udp timeout )\d+/, longer)),
+    list: (what) => nft.list(what),
+  };
 }
 
 function peersOf(nodeID: string, sockets: string): FlowPeers {
