@@ -5,7 +5,7 @@ import { join } from "node:path";
 export const MAPS = [
   /** The host's networks at which connections are accepted. */
   "addresses",
-  /** `ROUTE_ID` → the ID of its users. A password begins before a further network is allowed. */
+  /** `ROUTE_ID` → the ID of its users. It precedes `allowed`, because a new network may need the new password. */
   "locks",
   /** `networkKeys` of the host's addresses at which a service is answered. */
   "bound",

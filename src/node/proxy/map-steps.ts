@@ -1,6 +1,6 @@
 /**
  * The order in which HAProxy's maps change. Requests arrive in between, and each must find its route with that route's
- * limits. So limits begin before the routes change, and end after that. Pure.
+ * limits. So passwords and other limits are added before the routes change, and removed afterwards. Pure.
  */
 import type { Tables } from "./desired-tables.ts";
 import { LIMITING_FLAGS, MAPS, type MapName } from "./haproxy-tables.ts";
