@@ -238,8 +238,13 @@ for (const hook of ["newest", "none"] as const) {
       await clients.check([TASK_OF[from.name]], 0);
       // A daemon removes the handover's rules after two minutes.
       for (const host of hosts) await host.handover({ step: "reset" });
-      const outcomes = (await clients.check([])).map(({ outcome }) => outcome);
-      assert.deepEqual(new Set(outcomes), new Set(["reset"]));
+      // Conntrack may have given two tasks' connections the same port. Only one of them moves, so the other may survive.
+      const byPort = Map.groupBy(await clients.check([]), ({ seenFrom }) => seenFrom);
+      assert.ok(byPort.size > 0);
+      for (const reports of byPort.values()) {
+        const outcomes = reports.map(({ outcome }) => outcome).filter((one) => one !== "alive");
+        assert.deepEqual(new Set(outcomes), new Set(["reset"]), JSON.stringify(reports));
+      }
     });
 
     it("resets the clients of an ended task at the old holder's own address after a move", async () => {
