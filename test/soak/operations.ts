@@ -26,6 +26,10 @@ export interface Operation {
    * and happen within `cluster.outage`.
    */
   readonly planned: boolean;
+  /** The service that has no task for a moment, so its clients may wait. */
+  readonly interrupted?: ServiceName;
+  /** The soak does not draw the operation while it would have nothing to act on. */
+  isPossible?(): boolean;
   run(cluster: SoakCluster): Promise<void>;
 }
 
@@ -329,12 +333,13 @@ export function reserveTooMuch(service: PublishedName): Operation {
  * three seconds, which a busy machine may take, and clients that use a task's own name may be refused meanwhile.
  */
 export function replaceOnlyTask(service: "web" | "echo"): Operation {
-  return planned(`update --force the only task of ${service}, stop-first`, (cluster) =>
+  const update = planned(`update --force the only task of ${service}, stop-first`, (cluster) =>
     withOneTask(cluster, service, async () => {
       await cluster.update(service, "--force", ...STOP_FIRST);
       await cluster.settled();
     }),
   );
+  return { ...update, interrupted: service };
 }
 
 async function withOneTask(

@@ -78,7 +78,8 @@ export async function soak(
     const result = await runOne(cluster, loads, life?.checked(operation) ?? operation);
     const harms = harmsOf(cluster, result.spans);
     const outages = cluster.outagesSince(Math.min(result.startedAt, ...harms.map(({ at }) => at)));
-    const faults = [...(life?.takeFaults() ?? []), ...harmFaults(harms, outages, slowness)];
+    const excess = harmFaults(harms, outages, slowness, operation.interrupted);
+    const faults = [...(life?.takeFaults() ?? []), ...excess];
     results.push({ ...result, faults });
     const awaited = (life?.takeAwaited() ?? []).map((line) => `         ${line}`);
     say([...describeResult(result), ...awaited, ...describeFaults(faults)]);
@@ -101,9 +102,9 @@ export async function soak(
       const operation = source.next().value as Operation;
       // That upgrade would end the test of the earlier version.
       if (commit !== undefined && operation.name.startsWith("upgrade")) continue;
-      if (only.test(operation.name)) return operation;
+      if (only.test(operation.name) && operation.isPossible?.() !== false) return operation;
     }
-    throw new LabError(`no operation's name matches ${only}`);
+    throw new LabError(`no possible operation's name matches ${only}`);
   };
   const over = AbortSignal.timeout(init.minutes * 60_000);
   for (let count = 0; count < init.operations && !over.aborted; count++)

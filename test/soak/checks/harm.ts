@@ -8,6 +8,8 @@ const HUNG_NODE_MS = 10_000;
 const STOPPED_ENDPOINT_MS = 200;
 const REPLACED_MS = 5_000;
 const REJOIN_MS = 5_000;
+/** The limit of concepts/tasks.md for clients that wait for the successor of a service's only task. */
+const SUCCESSOR_MS = 15_000;
 /** A stream reports its longest wait as its duration. It may have been open for this much longer. */
 const STREAM_MS_MAX = 4_000;
 
@@ -50,16 +52,20 @@ export interface Harm extends Incident {
   readonly entry: string;
 }
 
-/** Without an outage no request may fail. `slowness` multiplies each limit, for a busy machine. */
+/**
+ * Without an outage no request may fail, or wait longer than for a dead node. `slowness` multiplies each limit, for a
+ * busy machine. `interrupted` is the service whose only task the operation has replaced.
+ */
 export function harmFaults(
   harms: readonly Harm[],
   outages: readonly Outage[],
   slowness: number,
+  interrupted?: string,
 ): readonly Fault[] {
-  // In a planned operation, clients may wait for the successor of a service's only task.
-  const delayMsMax = outages.length === 0 ? Infinity : DEAD_NODE_MS * slowness;
+  const isLate = ({ service, tookMs }: Harm) =>
+    tookMs > (service === interrupted ? SUCCESSOR_MS : DEAD_NODE_MS) * slowness;
   const excess = harms
-    .filter(({ error, tookMs }) => error !== undefined || tookMs > delayMsMax)
+    .filter((harm) => harm.error !== undefined || isLate(harm))
     .filter((harm) => !outages.some((outage) => isAllowed(harm, outage, slowness)));
   const byClient = Map.groupBy(excess, ({ load, entry }) => `${load} at ${entry}`);
   return [...byClient].map(([client, own]) =>

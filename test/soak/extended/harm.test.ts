@@ -30,7 +30,15 @@ for (const [kind, what, isAllowed, harm] of CASES) {
   });
 }
 
-test("without an outage a request may wait, but not fail", () => {
-  assert.deepEqual(harmFaults([{ ...REQUEST, tookMs: 9_000 }], [], 1), []);
+test("without an outage a request must neither fail nor stall", () => {
+  assert.deepEqual(harmFaults([{ ...REQUEST, tookMs: 2_000 }], [], 1), []);
+  assert.equal(harmFaults([{ ...REQUEST, tookMs: 9_000 }], [], 1).length, 1);
   assert.equal(harmFaults([{ ...REQUEST, ...RESET }], [], 10).length, 1);
+});
+
+test("only the clients of a replaced only task may wait for its successor", () => {
+  const faults = (harm: Partial<Harm>) => harmFaults([{ ...REQUEST, ...harm }], [], 1, "web");
+  assert.deepEqual(faults({ tookMs: 9_000 }), []);
+  for (const harm of [{ tookMs: 16_000 }, { tookMs: 9_000, service: "echo" }, RESET])
+    assert.equal(faults(harm).length, 1, JSON.stringify(harm));
 });

@@ -1,4 +1,5 @@
 /** Operations on the hosts' network, addresses and ports. */
+import assert from "node:assert/strict";
 import { setTimeout as pause } from "node:timers/promises";
 import type { Host } from "../../../src/lab/host.ts";
 import type { Service } from "../../../src/lab/process.ts";
@@ -28,22 +29,23 @@ export function cutMigration(life: Life): Operation {
       if ((await host.engineOk(["ps", "--quiet", ...filter])) !== "")
         return await cutOff(life, host);
     }
+    assert.fail("no host runs the migration");
   });
 }
 
 export function cutHolder(life: Life): Operation {
-  return unplanned("cut off the holder of a floating address", async () => {
-    const [address] = floatingAddresses(life);
-    const [holder] =
-      address === undefined ? [] : (await holdersOf(life.cluster.lab.hosts))(address);
-    if (holder !== undefined) await cutOff(life, holder);
+  const operation = unplanned("cut off the holder of a floating address", async () => {
+    const [holder] = floatingAddresses(life).flatMap(await holdersOf(life.cluster.lab.hosts));
+    await cutOff(life, holder ?? assert.fail("no host has a floating address"));
   });
+  return { ...operation, isPossible: () => floatingAddresses(life).length > 0 };
 }
 
 export function moveAddresses(life: Life, to: Host): Operation {
-  return planned(`move the floating addresses to ${to.name}`, async () => {
+  const operation = planned(`move the floating addresses to ${to.name}`, async () => {
     for (const address of floatingAddresses(life)) await to.execOk(moveCommand(life, address, to));
   });
+  return { ...operation, isPossible: () => floatingAddresses(life).length > 0 };
 }
 
 /** A program takes a port while its stack is removed. The other nodes and the floating address have to serve. */
