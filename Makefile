@@ -66,14 +66,18 @@ lint types:
 lint-lua:
 	@luacheck --quiet --no-color src
 
+# The checks before a release fail on a skip, as CI does.
+STRICT_TEST = WEFT_STRICT_SKIPS=1 node --test --test-reporter=spec --test-reporter-destination=stdout \
+  --test-reporter=./test/support/skip-reporter.ts --test-reporter-destination=stderr
+
 release-check: ## what CI does not run: the packages on Debian 12 and 13 with systemd, npm's ways, and `make machines` (root)
 	@scripts/setup.sh release
-	@node --test --test-concurrency=1 'test/release/*.test.ts'
+	@$(STRICT_TEST) --test-concurrency=1 'test/release/*.test.ts'
 	@$(MAKE) --no-print-directory machines
 
 machines: ## the Debian package on two emulated machines with their own kernels, a reboot and a power failure (root)
 	@scripts/setup.sh machines
-	@WEFT_LAB_PATIENCE=10 node --test test/machines/machines.test.ts
+	@WEFT_LAB_PATIENCE=10 $(STRICT_TEST) test/machines/machines.test.ts
 
 check: deps ## what needs no root: format, lint, types and npm test
 	@node --run check

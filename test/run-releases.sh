@@ -4,6 +4,7 @@
 set -uo pipefail
 cd "$(dirname "$0")/.."
 [ "$#" -gt 0 ] || set -- trixie forky
+export WEFT_STRICT_SKIPS=1
 failed=""
 for release in "$@"; do
   echo "── Hosts with $release"

@@ -324,7 +324,8 @@ async function runFile(pool: Pool, file: string): Promise<void> {
     const reason = skip === true || skip === "" ? "no reason given" : skip;
     const skips = suiteOf.get(file)?.skips;
     skips?.set(reason, (skips.get(reason) ?? 0) + 1);
-    if (isForbiddenSkip(reason)) forbiddenSkips.push(`${name}: CI allows no such skip: ${reason}`);
+    if (isForbiddenSkip(reason))
+      forbiddenSkips.push(`${name}: this run allows no such skip: ${reason}`);
   });
   events.on("test:summary", ({ file: of, counts, duration_ms: durationMs }) => {
     if (of !== undefined) byFile.set(file, countsOf(counts, durationMs));

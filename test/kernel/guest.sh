@@ -32,13 +32,15 @@ export NODE_COMPILE_CACHE=/tmp/compiled GOGC=400 NODE_OPTIONS=--v8-pool-size=0
 cd "$root" || exit
 cp -RP --remove-destination "$work/bundles/links/test" .
 echo "The kernel is up: Linux $(uname -r), $(nft --version), $(ip -V)"
+# CI may skip these tests only because they run here.
+forbidden_skips='# this kernel has no (WireGuard|SCTP)$'
 failed=0
 for file in $(cat "$work/files.txt"); do
   SECONDS=0
   if [[ $file != *.test.ts ]]; then
     node --disable-warning=ExperimentalWarning "$file" || failed=$((failed + 1))
   elif timeout 3400 node --max-semi-space-size=64 --test-reporter=spec --test-force-exit "$file" 2>&1 |
-    tee /tmp/output | sed -u 's/^/| /'; then
+    tee /tmp/output | sed -u 's/^/| /' && ! grep -E "$forbidden_skips" /tmp/output; then
     echo "passed  $file, $SECONDS s"
     grep ﹣ /tmp/output # the skipped tests, with their reasons
   else

@@ -1,6 +1,6 @@
-/** The skips that CI accepts. Any other one fails it, because a failed download must not turn a test off. */
+/** The skips that CI and the release checks accept. Any other one fails them, because a failed download must not turn a test off. */
 
-/** Each key is the reason that a test gives. Its value says why CI can do without that test. */
+/** Each key is the reason that a test gives. Its value says why the run can do without that test. */
 const ALLOWED: Readonly<Record<string, string>> = {
   "this kernel has no WireGuard": "`make kernel` runs these tests",
   "this kernel has no SCTP": "`make kernel` runs these tests",
@@ -9,9 +9,10 @@ const ALLOWED: Readonly<Record<string, string>> = {
   "the host lacks a capability, so docker run --privileged fails too":
     "a container cannot grant all capabilities",
   "the test uses this machine's libssl": "it runs with this machine's own release",
+  "Docker's CLI needs Engine 23.0 for cluster volumes": "the same test runs on Debian 13",
 };
 
-/** .ci/run sets the variable. A contributor's machine may lack any tool. */
+/** .ci/run and the release checks set the variable. A contributor's machine may lack any tool. */
 export function isForbiddenSkip(reason: string): boolean {
   return process.env["WEFT_STRICT_SKIPS"] === "1" && !Object.hasOwn(ALLOWED, reason);
 }

@@ -18,7 +18,7 @@ export const NETWORKS: Features = {
     }
     await n1.sh("docker service create -d --name web --network private nginx");
     await n1.shows("docker service ps --no-trunc web", /has no WireGuard in its kernel/);
-    t.skip("this kernel has no WireGuard, so no packet was encrypted: 'make kernel' tests that");
+    t.skip("this kernel has no WireGuard");
   },
 
   async "a task has an address of the LAN"(cluster) {
