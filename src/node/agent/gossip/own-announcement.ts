@@ -1,8 +1,10 @@
 /** Announces this node's own endpoints to the gossip, and withdraws temporary announcements in time. */
 import type { Clock, Timer } from "../../../base/clock.ts";
+import { isTerminal } from "../../../shared/cluster/objects.ts";
 import type { FactReader } from "../facts.ts";
 import type { AgentGossip } from "./agent-gossip.ts";
-import { ownEndpoints, READY_MS } from "./own-endpoints.ts";
+import { LATE_MESH_MS, ownEndpoints } from "./own-endpoints.ts";
+import { RemovedEndpoints } from "./removed-endpoints.ts";
 
 export interface OwnAnnouncementComponents {
   readonly facts: FactReader;
@@ -13,11 +15,13 @@ export interface OwnAnnouncementComponents {
 
 export class OwnAnnouncement {
   readonly #components: OwnAnnouncementComponents;
+  readonly #removed: RemovedEndpoints;
   #timer: Timer | undefined;
   #stopped = false;
 
   constructor(components: OwnAnnouncementComponents) {
     this.#components = components;
+    this.#removed = new RemovedEndpoints(components.nodeID);
     components.facts.watch(["tasks", "silent", "gone"], () => this.#announce());
   }
 
@@ -30,10 +34,14 @@ export class OwnAnnouncement {
     const { facts, nodeID, clock, gossip } = this.#components;
     const { mesh, gone, silent, tasks } = facts.now;
     if (mesh === undefined) return;
+    const ended = new Set(gone);
+    // Managers may remove an ended task before this node misses its link.
+    for (const [taskID, { status }] of tasks) if (isTerminal(status.state)) ended.add(taskID);
+    const removed = this.#removed.update(mesh, ended, clock.monotonic());
     const own = ownEndpoints({
       nodeID,
       mesh,
-      gone,
+      gone: [...gone, ...removed],
       silent,
       now: clock.now(),
       starting: gossip.endpoints.starting(),
@@ -41,7 +49,8 @@ export class OwnAnnouncement {
     });
     gossip.setOwn(own);
     this.#timer?.cancel();
-    if (this.#stopped || !own.some(({ state }) => state === "ready")) return;
-    this.#timer = clock.timer("own endpoints", READY_MS, () => this.#announce());
+    const isTemporary = removed.length > 0 || own.some(({ state }) => state === "ready");
+    if (this.#stopped || !isTemporary) return;
+    this.#timer = clock.timer("own endpoints", LATE_MESH_MS, () => this.#announce());
   }
 }

@@ -5,7 +5,7 @@ import type { Mesh } from "../../../shared/mesh/mesh.ts";
 import { makeOverlay, mapServices, withOverlays } from "../../../shared/mesh/testing/mesh-parts.ts";
 import { addressOf, makeMesh, makeTask } from "../testing/fakes.ts";
 import { AssignedEndpoints } from "./assigned-endpoints.ts";
-import { type OwnEndpointFacts, ownEndpoints, READY_MS } from "./own-endpoints.ts";
+import { LATE_MESH_MS, type OwnEndpointFacts, ownEndpoints } from "./own-endpoints.ts";
 
 const NOW = Date.parse("2026-01-01T00:00:00Z");
 
@@ -36,14 +36,14 @@ function words(
 }
 
 const at = (agoMs: number) => new Date(NOW - agoMs).toISOString();
-const RUNS = { state: "running", timestamp: at(READY_MS) } as const;
+const RUNS = { state: "running", timestamp: at(LATE_MESH_MS) } as const;
 
 test("a node reports of its own endpoints what managers may not know", () => {
   const rows: [string, string[], string[]][] = [
     ["starts", words("starting", { state: "starting" }), []],
     ["runs, and managers do not know", words("starting", RUNS), ["t1 ready"]],
     ["runs for long, and managers know", words("live", RUNS), []],
-    ["has just begun", words("live", { ...RUNS, timestamp: at(READY_MS - 1) }), ["t1 ready"]],
+    ["has just begun", words("live", { ...RUNS, timestamp: at(LATE_MESH_MS - 1) }), ["t1 ready"]],
     ["has fallen silent", words("live", RUNS, { silent: new Set(["t1"]) }), ["t1 draining"]],
     ["is unhealthy", words("live", { ...RUNS, unhealthy: true }), ["t1 draining"]],
     ["is unhealthy at once", words("starting", { ...RUNS, unhealthy: true }), ["t1 draining"]],

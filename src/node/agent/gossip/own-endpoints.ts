@@ -12,17 +12,17 @@ import type {
 import type { StartingTask } from "./assigned-endpoints.ts";
 
 /**
- * A task is announced as ready for this long, although its managers may know it sooner. Other nodes may get the managers'
- * mesh later than the announcement.
+ * A task's start and its end are announced for at least this long, although managers may know them sooner. Other nodes may
+ * get the managers' mesh later than the announcement.
  */
-export const READY_MS = 60_000;
+export const LATE_MESH_MS = 60_000;
 
 export interface OwnEndpointFacts {
   readonly nodeID: string;
   readonly mesh: Mesh;
   /** Endpoints of all nodes that managers know as starting. */
   readonly starting: ReadonlyMap<string, StartingTask>;
-  /** Endpoints in the managers' mesh whose link is gone. */
+  /** Endpoints whose link is gone. They are in the managers' mesh, or were lately. */
   readonly gone: readonly string[];
   /** Tasks that stopped serving although the runtime does not say so. */
   readonly silent: ReadonlySet<string>;
@@ -43,7 +43,7 @@ export function ownEndpoints(facts: OwnEndpointFacts): readonly AnnouncedEndpoin
     // The task ended before managers knew that it was running. So the mesh has no link of it that could be gone.
     if (isStarting(taskID) && isTerminal(status.state)) gone.add(taskID);
     if (gone.has(taskID) || status.state !== "running") continue;
-    const isLately = facts.now - Date.parse(status.timestamp) < READY_MS;
+    const isLately = facts.now - Date.parse(status.timestamp) < LATE_MESH_MS;
     const addresses = addressesIn(mesh, task);
     if (addresses.length === 0) continue;
     const at = { addresses, ports: hostPorts(status), ipv6Ports: status.ipv6Ports ?? [] };
