@@ -35,7 +35,7 @@ export class OwnAnnouncement {
     const { mesh, gone, silent, tasks } = facts.now;
     if (mesh === undefined) return;
     const ended = new Set(gone);
-    // Managers may remove an ended task before this node misses its link.
+    // Managers may remove an ended task before this node notices that its link is gone.
     for (const [taskID, { status }] of tasks) if (isTerminal(status.state)) ended.add(taskID);
     const removed = this.#removed.update(mesh, ended, clock.monotonic());
     const own = ownEndpoints({

@@ -6,7 +6,7 @@ import type { Mesh } from "../../../shared/mesh/mesh.ts";
 import { endpointsOnNode } from "../mesh/on-node.ts";
 import { LATE_MESH_MS } from "./own-endpoints.ts";
 
-/** These take a fifth of a packet. An announcement that exceeds one packet spreads slowly. */
+/** This many endpoints take about a fifth of a packet. An announcement that exceeds one packet spreads slowly. */
 const REMOVED_MAX = 8;
 
 export class RemovedEndpoints {
