@@ -1,5 +1,6 @@
 /** Connections that stay open across an operation. Each has to last as long as its task. */
 import type { Host } from "../../../src/lab/host.ts";
+import { until } from "../../../src/lab/until.ts";
 import { get } from "../../support/get.ts";
 import type { AppAnswer } from "../programs/app.ts";
 import type { Look } from "./fault.ts";
@@ -7,6 +8,8 @@ import { describeRequest, type Probe, send } from "./probes.ts";
 
 /** Connections for each address, so that they reach several tasks. */
 const COPIES = [1, 2, 3];
+/** Without a connection the check could not fail, so one has to open within this time. */
+const OPEN_MS = 60_000;
 /** The second use cannot be repeated, so it has time for a busy machine. */
 const REUSE_MS = 20_000;
 
@@ -17,17 +20,14 @@ const REUSE_MS = 20_000;
 export async function keepConnections(
   hosts: readonly Host[],
   probes: readonly Probe[],
+  timeoutMs = OPEN_MS,
 ): Promise<() => Promise<Look>> {
-  for (const client of new Set(probes.map((probe) => probe.client)))
-    await client.call({ requests: [], close: "connections" });
-  const kept = probes.flatMap((probe) =>
-    COPIES.map((copy) => ({ ...probe, request: { ...probe.request, keptAs: `${copy}` } })),
-  );
-  const opened = (await send(kept)).flatMap(({ outcome, ...probe }) =>
-    outcome.kind === "answer"
-      ? [{ ...probe, task: (JSON.parse(outcome.body) as AppAnswer).task }]
-      : [],
-  );
+  // During a cut, the address and its tasks may still be on their way to another node.
+  const openSome = async () => {
+    const connections = await open(probes);
+    return (connections.length > 0 || probes.length === 0) && connections;
+  };
+  const opened = await until(openSome, { what: "a connection to keep", timeoutMs });
   return async () => {
     const again = await send((await withRunningTask(hosts, opened)).map(patient));
     const broken = again.filter(({ outcome }) => outcome.kind !== "answer" || !outcome.isReused);
@@ -37,6 +37,19 @@ export async function keepConnections(
         seen: outcome.kind === "failure" ? outcome.error : "it was closed",
       }));
   };
+}
+
+async function open(probes: readonly Probe[]) {
+  for (const client of new Set(probes.map((probe) => probe.client)))
+    await client.call({ requests: [], close: "connections" });
+  const kept = probes.flatMap((probe) =>
+    COPIES.map((copy) => ({ ...probe, request: { ...probe.request, keptAs: `${copy}` } })),
+  );
+  return (await send(kept)).flatMap(({ outcome, ...probe }) =>
+    outcome.kind === "answer"
+      ? [{ ...probe, task: (JSON.parse(outcome.body) as AppAnswer).task }]
+      : [],
+  );
 }
 
 function patient<Kept extends Probe>(probe: Kept): Kept {
