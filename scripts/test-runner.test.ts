@@ -9,7 +9,13 @@ import { test } from "node:test";
 const TEST = join(import.meta.dirname, "../test");
 const PASSES = 'test("passes", () => {});';
 
-function runProject(files: Readonly<Record<string, string>>, ...args: readonly string[]) {
+type Files = Readonly<Record<string, string>>;
+
+function runProject(files: Files, ...args: readonly string[]) {
+  return runNode(files, [join(TEST, "run.ts"), ...args]);
+}
+
+function runNode(files: Files, argv: readonly string[], env = {}) {
   using project = mkdtempDisposableSync(join(tmpdir(), "weft-runner-"));
   const cwd = project.path;
   for (const folder of ["src/base", "test"]) mkdirSync(join(cwd, folder), { recursive: true });
@@ -18,8 +24,7 @@ function runProject(files: Readonly<Record<string, string>>, ...args: readonly s
     const imports = 'import { after, before, beforeEach, test } from "node:test";';
     writeFileSync(join(cwd, `src/base/${name}.test.ts`), `${imports}\n${text}`);
   }
-  const argv = [join(TEST, "run.ts"), ...args];
-  const { status, stdout } = spawnSync(process.execPath, argv, { cwd, env: {}, encoding: "utf8" });
+  const { status, stdout } = spawnSync(process.execPath, argv, { cwd, env, encoding: "utf8" });
   return { status, passed: Number(/^ℹ pass (\d+)/m.exec(stdout)?.[1]) };
 }
 
@@ -48,3 +53,20 @@ test("a suite and all others together run each test once", () => {
   assert.deepEqual(runProject(files, "unit"), { status: 0, passed: 2 });
   assert.deepEqual(runProject(files, "--except", "unit"), { status: 0, passed: 1 });
 });
+
+const RUNNERS = {
+  CI: [join(TEST, "run.ts"), "unit"],
+  "a release check": ["--test", "--test-reporter=./test/support/skip-reporter.ts", "src/**/*.ts"],
+};
+
+for (const [name, argv] of Object.entries(RUNNERS)) {
+  test(`${name} fails on a skip, unless its reason is listed`, () => {
+    const statusAfter = (call: string, reason: string) => {
+      const files = { a: `${PASSES} ${call}("skips", { skip: "${reason}" }, () => {});` };
+      return runNode(files, argv, { WEFT_STRICT_SKIPS: "1" }).status;
+    };
+    assert.equal(statusAfter("test", "the download failed"), 1);
+    assert.equal(statusAfter("test.describe", "the download failed"), 1);
+    assert.equal(statusAfter("test", "this kernel has no SCTP"), 0);
+  });
+}
