@@ -275,6 +275,20 @@ test("a new run names the dead node for which it waits, and starts after that wa
   assert.deepEqual([cluster.spread("j"), problems(cluster)], ["n2:1", ""]);
 });
 
+test("the rule skip keeps a run whose node is briefly away at the next scheduled time", async () => {
+  await using cluster = await started(every("skip"));
+  const { id } = first(cluster);
+  await cluster.advance(2 * HOUR_MS - (cluster.clock.now() % HOUR_MS) - 10_000);
+  await cluster.changeNode("n1", { state: "down" });
+  await cluster.advance(15_000);
+  await cluster.changeNode("n1", { state: "ready" });
+  await cluster.advance(5_000);
+  assert.deepEqual(
+    running(cluster).map((task) => task.id),
+    [id],
+  );
+});
+
 test("a dead node does not stop the schedule of a job without restarts", async () => {
   await using cluster = await started({
     ...every("skip"),

@@ -303,6 +303,18 @@ test("a host that restarts within the monitoring time is no failure of the versi
   assert.equal(status(cluster)?.state, "completed");
 });
 
+test("an automatic rollback restores the credentials of the old image's registry", async () => {
+  await using cluster = await clusterWith({ failureAction: "rollback" });
+  await cluster.store.update((tx) => {
+    const service = tx.get("service", "s") ?? assert.fail();
+    tx.put("service", { ...service, registryAuth: "for v2", previousRegistryAuth: "for v1" });
+  });
+  cluster.fates.set("v2", "failed");
+  await cluster.updateService("s", toImage("v2"));
+  await cluster.advance(5_000);
+  assert.equal(cluster.store.view().get("service", "s")?.registryAuth, "for v1");
+});
+
 test("a service that was scaled during an update rolls back to the state before it", async () => {
   await using cluster = await clusterWith({ failureAction: "rollback" }, 3);
   cluster.fates.set("v2", "starting");
