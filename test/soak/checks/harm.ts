@@ -79,7 +79,8 @@ export function harmFaults(
 function isAllowed(harm: Harm, outage: Outage, slowness: number): boolean {
   const { isHostAway, others }: Limits = LIMITS[outage.kind];
   const beganBy = (time: number, limitMs: number) => harm.at <= time + limitMs * slowness;
-  if (harm.at + harm.tookMs + STREAM_MS_MAX < outage.from) return false;
+  const endedBy = harm.at + harm.tookMs + (harm.url.startsWith("tcp:") ? STREAM_MS_MAX : 0);
+  if (endedBy < outage.from) return false;
   if (isHostAway && harm.entry === outage.host) {
     // A host that has booted refuses clients until it has the mesh. It must not let them hang.
     const rejoinMs = harm.error === "ECONNREFUSED" ? REJOIN_MS : 0;

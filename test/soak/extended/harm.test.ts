@@ -9,6 +9,8 @@ const HANGING = { error: "timeout", tookMs: 15_000 };
 /** n2 fails from 0 to 10 s, and has all tasks of `single`. */
 const CASES: readonly (readonly [OutageKind, string, boolean, Partial<Harm>])[] = [
   ["host dies", "a reset long before it", false, { ...RESET, at: -9_000 }],
+  ["host dies", "a reset 2 s before it", false, { ...RESET, at: -2_000 }],
+  ["host dies", "the reset of an older stream", true, { ...RESET, url: "tcp://web/", at: -2_000 }],
   ["host dies", "a reset at another node after 2 s", true, { ...RESET, at: 2_000 }],
   ["host dies", "a reset at another node after 4 s", false, { ...RESET, at: 4_000 }],
   ["host dies", "a long delay at another node after 4 s", false, { tookMs: 7_000, at: 4_000 }],
