@@ -218,11 +218,15 @@ export class SoakCluster implements AsyncDisposable {
   }
 
   /** Runs `work`, which causes a failure and ends it. Requests may be lost only so, within the limits of checks/harm.ts. */
-  async outage<Result>(kind: OutageKind, host: Host, work: () => Promise<Result>): Promise<Result> {
+  async outage<Result>(
+    kind: OutageKind,
+    host: Host,
+    work: (stranded: Outage["stranded"]) => Promise<Result>,
+  ): Promise<Result> {
     const stranded = await this.#servicesOnlyOn(host);
     const from = Date.now();
     try {
-      return await work();
+      return await work(stranded);
     } finally {
       this.#outages.push({ kind, host: host.name, from, to: Date.now(), stranded });
     }

@@ -96,7 +96,10 @@ export class Checks {
   }
 
   /** Opens connections to the services' ports at the selected addresses. */
-  keepConnections(isSelected: (address: string) => boolean): Promise<() => Promise<Look>> {
+  keepConnections(
+    isSelected: (address: string) => boolean,
+    stranded: readonly string[] = [],
+  ): Promise<() => Promise<Look>> {
     const { lan, hosts } = this.surroundings;
     const probes = this.probes.filter(({ client, request, answer }) => {
       const isAtPort =
@@ -105,7 +108,7 @@ export class Checks {
       const isLasting = client === lan || !this.#stacks.addresses.includes(request.address);
       return isLasting && answer !== undefined && isAtPort && isSelected(request.address);
     });
-    return keepConnections(hosts, probes);
+    return keepConnections(hosts, probes, stranded);
   }
 
   async #tryClosedWays(from: Client): Promise<readonly Fault[]> {

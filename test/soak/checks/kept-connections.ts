@@ -1,4 +1,5 @@
 /** Connections that stay open across an operation. Each has to last as long as its task. */
+import assert from "node:assert/strict";
 import type { Host } from "../../../src/lab/host.ts";
 import { until } from "../../../src/lab/until.ts";
 import { get } from "../../support/get.ts";
@@ -8,26 +9,32 @@ import { describeRequest, type Probe, send } from "./probes.ts";
 
 /** Connections for each address, so that they reach several tasks. */
 const COPIES = [1, 2, 3];
-/** Without a connection the check could not fail, so one has to open within this time. */
-const OPEN_MS = 60_000;
+/** Without a connection the check could not fail, so each address has to answer within this time. */
+const OPEN_MS = 30_000;
 /** The second use cannot be repeated, so it has time for a busy machine. */
 const REUSE_MS = 20_000;
 
 /**
  * Opens connections as the probes do. The returned function uses them again. Its check lists the broken ones whose
- * tasks still run, so it passes once a draining task has ended.
+ * tasks still run, so it passes once a draining task has ended. The `stranded` services have all their tasks on a
+ * failed host, so they need not answer.
  */
 export async function keepConnections(
   hosts: readonly Host[],
   probes: readonly Probe[],
+  stranded: readonly string[],
   timeoutMs = OPEN_MS,
 ): Promise<() => Promise<Look>> {
-  // During a cut, the address and its tasks may still be on their way to another node.
-  const openSome = async () => {
+  const due = probes.filter(({ service }) => !stranded.includes(service));
+  const openAll = async () => {
     const connections = await open(probes);
-    return (connections.length > 0 || probes.length === 0) && connections;
+    const reached = new Set(connections.map(({ request }) => request.address));
+    for (const { request } of due)
+      assert.ok(reached.has(request.address), `${request.address} does not answer`);
+    return connections;
   };
-  const opened = await until(openSome, { what: "a connection to keep", timeoutMs });
+  // During a cut, a floating address may still be on its way to another node.
+  const opened = await until(openAll, { what: "connections to keep", timeoutMs });
   return async () => {
     const again = await send((await withRunningTask(hosts, opened)).map(patient));
     const broken = again.filter(({ outcome }) => outcome.kind !== "answer" || !outcome.isReused);

@@ -2,18 +2,24 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { keepConnections } from "../checks/kept-connections.ts";
 import type { Probe } from "../checks/probes.ts";
-import type { Call, Outcome } from "../programs/client.ts";
+import type { Call } from "../programs/client.ts";
 
-const REFUSED: Outcome = { kind: "failure", error: "ECONNREFUSED" };
+const ADDRESSES = { answering: "192.0.2.1", silent: "192.0.2.2" };
+const ANSWER = { kind: "answer", body: '{"task":"a"}' };
+const TIMEOUT = { kind: "failure", error: "timeout" };
 
-test("the check fails if it gets no connection to keep", async () => {
-  const client = { call: async ({ requests }: Call) => requests.map(() => REFUSED) };
-  const probe = { client, request: { kind: "http" } } as unknown as Probe;
-  await assert.rejects(keepConnections([], [probe], 0), /a connection to keep/);
+const client = {
+  call: async ({ requests }: Call) =>
+    requests.map(({ address }) => (address === ADDRESSES.answering ? ANSWER : TIMEOUT)),
+};
+const PROBES = Object.entries(ADDRESSES).map(
+  ([service, address]) => ({ service, client, request: { address } }) as unknown as Probe,
+);
+
+test("the check fails for an address at which no connection opens", async () => {
+  await assert.rejects(keepConnections([], PROBES, [], 0), /192\.0\.2\.2 does not answer/);
 });
 
-test("it needs none before the first deploy", async () => {
-  const reuse = await keepConnections([], [], 0);
-  const look = await reuse();
-  assert.deepEqual(await look(), []);
+test("a service whose tasks are all cut off need not answer", async () => {
+  await assert.doesNotReject(keepConnections([], PROBES, ["silent"], 0));
 });

@@ -107,11 +107,12 @@ async function listenAt(host: Host, port: number): Promise<Service> {
 
 /** The host holds the floating addresses on its side of the cut. Connections to the other holders have to survive its return. */
 async function cutOff(life: Life, host: Host): Promise<void> {
-  const kept = await life.cluster.outage("host dies", host, async () => {
+  const kept = await life.cluster.outage("host dies", host, async (stranded) => {
     await host.loss(100);
     await pause(CUT_MS);
     try {
-      return await life.checks.keepConnections((one) => floatingAddresses(life).includes(one));
+      const isFloating = (address: string) => floatingAddresses(life).includes(address);
+      return await life.checks.keepConnections(isFloating, stranded);
     } finally {
       await host.loss(0);
     }
