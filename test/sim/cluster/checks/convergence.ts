@@ -8,7 +8,7 @@ import type { Cluster } from "../cluster.ts";
 import type { SimNode } from "../node.ts";
 import { kindOf } from "../operations/specs.ts";
 import { APP, MIGRATION, serviceOf } from "../operations/timing.ts";
-import { awaitsDrainedNode } from "../operations/volume-policy.ts";
+import { awaitsDrainedNode, awaitsExcludedNode } from "../operations/volume-policy.ts";
 import { allArrivals } from "../packets.ts";
 import type { Check } from "./check.ts";
 
@@ -68,6 +68,7 @@ function serviceProblem(cluster: Cluster, objects: Snapshot, service: Service): 
   if (name === APP && serviceOf(cluster, MIGRATION) === undefined) return undefined;
   if (programs.length === 0 && waitsForVolume(cluster, service)) return undefined;
   if (programs.length === 0 && awaitsDrainedNode(cluster, service)) return undefined;
+  if (awaitsExcludedNode(cluster, service)) return undefined;
   if (hasOnlyUnusableCopies(objects, service)) return undefined;
   if (!state.endsWith("completed")) return `the update of ${name} is ${state}`;
   const active = objects.list("node").filter(({ spec }) => spec.availability === "active");

@@ -1,4 +1,5 @@
 /** `weft volume policy stay`. Until this operation, a cluster has the policy `leave`. */
+import { meetsExpressions } from "../../../../src/shared/cluster/nodes/constraints.ts";
 import type { Service } from "../../../../src/shared/cluster/objects.ts";
 import type { Cluster } from "../cluster.ts";
 import type { SimNode } from "../node.ts";
@@ -23,4 +24,20 @@ export function awaitsDrainedNode(cluster: Cluster, { spec }: Service): boolean 
   const hasIt = (node: SimNode) =>
     cluster.objectOf(node)?.spec.availability === "drain" && node.engine.hasVolume(volume);
   return hasChosenStay(cluster) && cluster.nodes.some(hasIt);
+}
+
+/** Whether the service waits on purpose, because its constraints exclude the node with its volume. An old task may continue there. */
+export function awaitsExcludedNode(cluster: Cluster, { spec }: Service): boolean {
+  const { containerSpec, placement } = spec.taskTemplate;
+  const tasks = cluster.programs.filter(({ service }) => service === spec.name);
+  const isAwaited = (node: SimNode) => {
+    const object = cluster.objectOf(node);
+    return (
+      object !== undefined &&
+      !meetsExpressions(placement?.constraints, object) &&
+      node.engine.hasVolume(containerSpec.mounts?.[0]?.source ?? "") &&
+      tasks.every(({ host }) => host === node.host)
+    );
+  };
+  return hasChosenStay(cluster) && cluster.nodes.some(isAwaited);
 }
