@@ -13,6 +13,7 @@ const NO_HANDOVER: FlowHandover = {
   start: async () => {},
   takeOver: (_move, hold) => hold(),
   release: (_address, drop) => drop(),
+  delayResets: async () => {},
   stop: async () => {},
   reset: async () => {},
 };

@@ -74,7 +74,7 @@ test("the handover of a node that was cut off learns when the real holder answer
     hold().then(() => taken.resolve(takeover));
   const { loop } = startLoop({
     lan: { probe: () => turn(macs) },
-    flows: { takeOver },
+    flows: { takeOver, delayResets: async () => {} },
     reachesHalf: async () => false,
   });
   t.after(() => loop.stop());
@@ -82,4 +82,23 @@ test("the handover of a node that was cut off learns when the real holder answer
   assert.equal(await hasRival?.(), false);
   macs = [macOf(2)];
   assert.equal(await hasRival?.(), true);
+});
+
+test("only a node that is cut off delays its resets, and it does so before it takes the address", async (t) => {
+  const delayedAtTakeover = (isHalf: boolean) =>
+    new Promise((resolve) => {
+      const delayed: string[] = [];
+      const flows = {
+        delayResets: async (address: string) => delayed.push(await turn(address)),
+        takeOver: (_: Takeover, hold: () => Promise<void>) => {
+          resolve([...delayed]);
+          return hold();
+        },
+      };
+      const lan = { probe: () => turn([]) };
+      const { loop } = startLoop({ lan, flows, reachesHalf: async () => isHalf });
+      t.after(() => loop.stop());
+    });
+  assert.deepEqual(await delayedAtTakeover(false), [ADDRESS]);
+  assert.deepEqual(await delayedAtTakeover(true), []);
 });

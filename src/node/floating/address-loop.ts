@@ -199,9 +199,10 @@ export class AddressLoop {
   }
 
   async #count(): Promise<void> {
-    const { reachesHalf, clock } = this.#components;
+    const { reachesHalf, clock, flows } = this.#components;
     const isHalf = await reachesHalf();
     this.#state = afterCount(this.#state, isHalf, clock.monotonic());
+    if (!isHalf) await flows.delayResets(this.#address);
   }
 
   /** Resolves when the node holds the address, or another one was faster. The connections may follow later. */

@@ -213,3 +213,14 @@ test("a holder announces its address again if a member without a claim answers f
   const times = announcementsAfterReturn(5, member(2, "alive"), 60_000);
   assert.deepEqual(times.slice(0, 2), [20_100, 20_600]);
 });
+
+test("a holder counts the nodes as soon as it suspects one, and not while one stays dead", () => {
+  const actions = (["alive", "suspect", "dead"] as const).map((third) => {
+    const members = [member(1, "alive", { term: 1 }), member(2, "alive"), member(3, third)];
+    const election = electionOf(ADDRESS, members);
+    const self = election.contenders[0] as Contender;
+    const facts = { self, election, isWanted: true, mac: macOf(1), returns: 0, isOnHost: true };
+    return step({ ...INITIAL_STATE, roundAt: 0 }, { ...facts, now: 1 }).action.kind;
+  });
+  assert.deepEqual(actions, ["wait", "count", "wait"]);
+});

@@ -231,7 +231,7 @@ function hold(before: HolderState, situation: Situation): Step {
   // The neighbours may have learned another holder's MAC address.
   const isContested = returns !== before.returns || hasRival !== before.hasRival;
   const stranger = strangerOf(before, election);
-  const isInDoubt = !hasRival && (self.term === 0 || !election.reachesHalf);
+  const isInDoubt = !hasRival && (self.term === 0 || mayBeCutOff(election));
   const state = {
     ...before,
     ...(isContested ? { burst: BURST.count, roundAt: NEVER } : {}),
@@ -252,6 +252,11 @@ function hold(before: HolderState, situation: Situation): Step {
   const isCountDue = isInDoubt && now - (state.reach?.at ?? NEVER) >= ANNOUNCE_MS;
   const next = self.claims?.hasProgram === true ? repeatProgram(state) : defend(state, now);
   return isCountDue && next.action.kind === "wait" ? { ...next, action: { kind: "count" } } : next;
+}
+
+/** The gossip tests one member at a time. So in a large cluster, a single suspicion is the first sign of a cut. */
+function mayBeCutOff({ reachesHalf, contenders }: Election): boolean {
+  return !reachesHalf || contenders.some(({ state }) => state === "suspect");
 }
 
 /** A holder that is cut off has the term 0, so that it gives way to the holder of the other side. */

@@ -6,6 +6,7 @@ import { lanAddress } from "../../../src/lab/lan.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
 import { moveFloating } from "../../support/floating-move.ts";
+import type { FlowKind } from "../../support/kept/flows.ts";
 import { broken, flowsTo, type KeptClients } from "../../support/kept/kept-clients.ts";
 import {
   createKeptService,
@@ -92,6 +93,33 @@ describe("connections to a floating address", { skip }, () => {
     await survive();
   });
 
+  for (const role of ["holder", "standby"])
+    test(`connections survive if the client learns the MAC address of a ${role} that returns from a cut`, async () => {
+      const [others, away] = [[swarm.host(1), swarm.host(2)], swarm.host(3)];
+      await clients.close();
+      await moveTo(role === "holder" ? away : swarm.host(2));
+      const mac = (await away.execOk(["cat", "/sys/class/net/eth0/address"])).trim();
+      await away.loss(100);
+      try {
+        for (const address of ADDRESSES)
+          for (const side of [others, [away]]) await holderAmong(side, address);
+        const hasNoticed = async () =>
+          (await away.execOk(["nft", "list", "tables"])).match(/weft_delay_/g)?.length === 2;
+        await until(hasNoticed, { what: `${away.name} to notice the cut` });
+        // The returning node would balance a UDP flow again.
+        await openTo(others, ADDRESSES, ["talks", "idle", "listens"]);
+        for (const address of ADDRESSES) {
+          const entry = [address, "lladdr", mac, "dev", "eth0", "nud", "reachable"];
+          await swarm.client().execOk(["ip", "neighbour", "replace", ...entry]);
+        }
+      } finally {
+        await away.loss(0);
+      }
+      await survive();
+      await swarm.allReady();
+      await swarm.forwarding(SERVICE);
+    });
+
   test("connections to the other nodes' tasks survive the holder's death, and the next move", async () => {
     const [first, second, dead] = [swarm.host(1), swarm.host(2), swarm.host(3)];
     await moveTo(dead);
@@ -129,12 +157,16 @@ describe("connections to a floating address", { skip }, () => {
   });
 
   /** Opens flows until each address has reached the task of each of these hosts. */
-  async function openTo(hosts: readonly Host[], addresses = ADDRESSES): Promise<void> {
+  async function openTo(
+    hosts: readonly Host[],
+    addresses = ADDRESSES,
+    kinds?: readonly FlowKind[],
+  ): Promise<void> {
     const missing = new Set(
       hosts.flatMap(({ name }) => addresses.map((address) => `${name} ${address}`)),
     );
     const look = async () => {
-      for (const { task, address } of await clients.open(flowsTo(addresses, PORT, 3)))
+      for (const { task, address } of await clients.open(flowsTo(addresses, PORT, 3, kinds)))
         missing.delete(`${task} ${address}`);
       return missing.size === 0;
     };

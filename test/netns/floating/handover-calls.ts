@@ -25,6 +25,7 @@ export type HandoverCall =
       readonly cidr: string;
       readonly holder: number | undefined;
     }
+  | { readonly step: "delay-resets"; readonly address: string }
   | { readonly step: "reset" };
 
 let handover: HostHandover | undefined;
@@ -75,6 +76,8 @@ export async function perform(
       );
       released.resolve();
       return requests === "late" ? await taking : undefined;
+    case "delay-resets":
+      return await handover?.delayResets(call.address);
     case "reset":
       return await handover?.reset();
   }

@@ -115,6 +115,22 @@ export class Moves {
     await this.#lab.setConnected(host, true);
   }
 
+  /** The host was cut off, and has the address too. It draws the client while `work` runs, and then gives way. */
+  async drawClient(
+    host: Host,
+    holder: Host,
+    address: string,
+    work: () => Promise<unknown>,
+  ): Promise<void> {
+    await host.handover({ step: "delay-resets", address });
+    await this.hold(host, address);
+    try {
+      await work();
+    } finally {
+      await release(host, address, holder);
+    }
+  }
+
   /** The host gives way, and returns. */
   async reconnect(host: Host): Promise<void> {
     for (const address of FLOATING) await release(host, address);

@@ -175,6 +175,37 @@ for (const hook of ["newest", "none"] as const) {
       await survive();
     });
 
+    it("keeps the connections of a client that a returning node draws", async () => {
+      const [holder, returning] = hosts;
+      await openToAllTasks(["talks", "idle", "listens"]);
+      for (const address of FLOATING) {
+        await floating.moves.drawClient(returning, holder, address, () => clients.check([], 500));
+        // The client still sends to the node that has given way.
+        await clients.check([], 1_000);
+        await floating.moves.announce(holder, address);
+      }
+      await survive();
+    });
+
+    it("serves new connections while it is cut off, and resets lost ones in the end", async () => {
+      const [holder, alone] = hosts;
+      const address = FLOATING[hook === "none" ? 0 : 1];
+      await clients.open(flowsTo([address], PORT, 1, ["talks"]));
+      const outcomes = async () => {
+        await alone.handover({ step: "delay-resets", address });
+        return (await clients.check([], 1_000 * PATIENCE)).map(({ outcome }) => outcome);
+      };
+      const work = async () => {
+        await clients.open(flowsTo([address], PORT, 1, ["talks"]));
+        assert.equal((await outcomes())[1], "alive");
+        await until(async () => (await outcomes())[0] === "reset", { what: "the reset" });
+      };
+      await floating.moves
+        .drawClient(alone, holder, address, work)
+        .finally(() => floating.moves.announce(holder, address));
+      assert.doesNotMatch(await alone.run("nft", "list", "tables"), /weft_delay_/);
+    });
+
     it("answers the UDP flows at a dead holder's own address when it returns", async () => {
       const [from, to, third] = hosts;
       await clients.open(flowsTo([from.node.underlayAddress], PORT, 30, ["datagrams"]));
@@ -295,11 +326,15 @@ for (const hook of ["newest", "none"] as const) {
       await openToAllTasks();
       await move(1);
       await hosts[1].run("nft", TABLES_OF_0_3_0);
+      await hosts[2].handover({ step: "delay-resets", address: FLOATING[0] });
       await hosts[1].run("ip", "address", "add", `${FLOATING[0]}/32`, "dev", "lo", "scope", "host");
       for (const host of hosts) {
         assert.match(await host.run("nft", "list", "tables"), /weft_move_/);
         await host.handover({ step: "reset" });
-        assert.doesNotMatch(await host.run("nft", "list", "tables"), /weft_(move|pass|keep)_/);
+        assert.doesNotMatch(
+          await host.run("nft", "list", "tables"),
+          /weft_(move|delay|pass|keep)_/,
+        );
         assert.doesNotMatch(await host.run("ip", "address", "show", "dev", "lo"), /99/);
       }
     });

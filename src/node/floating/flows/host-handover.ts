@@ -3,6 +3,7 @@ import { randomInt } from "node:crypto";
 import { unreachable } from "../../../base/assert.ts";
 import { UnavailableError } from "../../../base/errors.ts";
 import type { MeshNode } from "../../../shared/mesh/mesh.ts";
+import { DelayedResets } from "./delayed-resets.ts";
 import type { FlowHandover, FlowPeers, Takeover } from "./handover.ts";
 import {
   type Answer,
@@ -23,6 +24,7 @@ export class HostHandover implements FlowHandover {
   readonly #peers: FlowPeers;
   readonly #tables: HandoverTables;
   readonly #oldHolder: OldHolder;
+  readonly #delayedResets: DelayedResets;
   /** Handovers to this node that are in progress, by address. They never reject. */
   readonly #arriving = new Map<string, Promise<unknown>>();
   /** The same handovers, so that a release can stop their moves. */
@@ -36,6 +38,7 @@ export class HostHandover implements FlowHandover {
     this.#peers = peers;
     this.#tables = new HandoverTables(components);
     this.#oldHolder = new OldHolder({ mesh: peers.mesh, clock, log });
+    this.#delayedResets = new DelayedResets(components);
     peers.serve((payload) => this.#serve(payload));
   }
 
@@ -50,11 +53,17 @@ export class HostHandover implements FlowHandover {
   async stop(): Promise<void> {
     await Promise.all(this.#arriving.values());
     await this.#oldHolder.stop();
+    await this.#delayedResets.stop();
     await this.#tables.stop();
   }
 
   async reset(): Promise<void> {
+    await this.#delayedResets.stop();
     await this.#tables.reset();
+  }
+
+  delayResets(address: string): Promise<void> {
+    return this.#delayedResets.renew(address);
   }
 
   async takeOver(taken: Takeover, hold: () => Promise<void>): Promise<void> {
@@ -76,6 +85,7 @@ export class HostHandover implements FlowHandover {
     const taken = this.#unplanned.get(address);
     this.#unplanned.delete(address);
     if (taken !== undefined && taken.from === holder) await taken.undo();
+    await this.#delayedResets.end(address);
   }
 
   async #takeOver(

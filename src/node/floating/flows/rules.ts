@@ -24,10 +24,10 @@ const ELEMENTS_MAX = 1_000;
 const NO_NODE = "02:00:00:00:00:00";
 
 /** Only version 0.3.0 makes the tables `pass` and `keep`. */
-const TABLE_NAME = / weft_(move|pass|keep)_([\da-f]{8}|[\da-f]{32})$/;
+const TABLE_NAME = / weft_(move|delay|pass|keep)_([\da-f]{8}|[\da-f]{32})$/;
 
-export function tableOf(address: string): string {
-  return `${familyOf(address)} weft_move_${bytesOf(address).toString("hex")}`;
+export function tableOf(address: string, kind: "move" | "delay" = "move"): string {
+  return `${familyOf(address)} weft_${kind}_${bytesOf(address).toString("hex")}`;
 }
 
 /** The reverse of `tableOf`. Undefined for other tables. */
@@ -116,6 +116,6 @@ function additions(set: string, elements: readonly string[]): string[] {
   });
 }
 
-function familyOf(address: string): Family {
+export function familyOf(address: string): Family {
   return isOfIPv6(address) ? "ip6" : "ip";
 }

@@ -1,0 +1,80 @@
+/**
+ * A holder that is cut off delays its resets. When the cut ends, it can get packets of the real holder's connections until it
+ * gives way. It drops them, and TCP repeats them to the real holder. A connection that is really lost still gets its reset.
+ */
+import type { Timer } from "../../../base/clock.ts";
+import { addressTypeOf } from "../../../kernel/nft/family.ts";
+import { FLOWS_MAX } from "./messages.ts";
+import { deletion, familyOf, tableOf } from "./rules.ts";
+import type { TablesComponents } from "./tables.ts";
+
+/** An unknown connection's packets are dropped this long. A returning holder usually gives way within two seconds. */
+const DELAY_S = 10;
+/** The rules end this long after their last renewal, even if the daemon is killed. */
+const LIFETIME_S = 30;
+/** A connection is delayed once in this time. It is longer than TCP's longest pause between retransmissions. */
+const SEEN_S = 300;
+
+export class DelayedResets {
+  readonly #components: TablesComponents;
+  /** By address. */
+  readonly #removals = new Map<string, Timer>();
+
+  constructor(components: TablesComponents) {
+    this.#components = components;
+  }
+
+  /** Never rejects. */
+  async renew(address: string): Promise<void> {
+    const { clock } = this.#components;
+    const end = () => void this.end(address);
+    this.#removals.get(address)?.cancel();
+    this.#removals.set(address, clock.timer("delayed resets", LIFETIME_S * 1_000, end));
+    await this.#run(address, renewal(address));
+  }
+
+  /** Never rejects. */
+  async end(address: string): Promise<void> {
+    this.#removals.get(address)?.cancel();
+    if (this.#removals.delete(address))
+      await this.#run(address, deletion(tableOf(address, "delay")));
+  }
+
+  async stop(): Promise<void> {
+    for (const address of this.#removals.keys()) await this.end(address);
+  }
+
+  async #run(address: string, transaction: string): Promise<void> {
+    const { nft, log } = this.#components;
+    await nft.run(transaction).catch((error: unknown) => {
+      log.warn("cannot change the rules that delay resets", { address, error });
+    });
+  }
+}
+
+/** `flush table` keeps the sets' elements, so a renewal prolongs no delay. If the sets are full, resets come at once. */
+function renewal(address: string): string {
+  const ip = familyOf(address);
+  const table = tableOf(address, "delay");
+  const connection = `${ip} saddr . tcp sport . tcp dport`;
+  const ofConnections = `type ${addressTypeOf(ip)} . inet_service . inet_service; flags dynamic,timeout; size ${FLOWS_MAX};`;
+  return `add table ${table}
+  flush table ${table}
+  table ${table} {
+    set active { type inet_proto; flags timeout; }
+    set seen { ${ofConnections} timeout ${SEEN_S}s; }
+    set waiting { ${ofConnections} timeout ${DELAY_S}s; }
+    chain unknown_connection {
+      ${connection} != @seen add @seen { ${connection} } add @waiting { ${connection} }
+      ${connection} @waiting drop
+    }
+    chain after_conntrack {
+      type filter hook prerouting priority -159;
+      ct state established,related,untracked accept
+      tcp flags & (syn | ack) == syn accept
+      ${ip} daddr ${address} meta l4proto @active fib daddr type local goto unknown_connection
+    }
+  }
+  flush set ${table} active
+  add element ${table} active { tcp timeout ${LIFETIME_S}s }`;
+}
