@@ -14,7 +14,12 @@ function startLoop(parts: object, third = () => member(3, "alive")) {
   const components = {
     clock: systemClock,
     log: silentLogger,
-    holdings: { links: [], terms: new Map(), take: async () => void (hasTaken = true) },
+    holdings: {
+      links: [],
+      terms: new Map(),
+      get: () => undefined,
+      take: async () => void (hasTaken = true),
+    },
     situation: () => {
       const members = [member(1, "alive"), member(2, "dead", { term: 1 }), third()];
       const election = electionOf(ADDRESS, members);

@@ -202,7 +202,10 @@ export class AddressLoop {
     const { reachesHalf, clock, flows } = this.#components;
     const isHalf = await reachesHalf();
     this.#state = afterCount(this.#state, isHalf, clock.monotonic());
-    if (!isHalf) await flows.delayResets(this.#address);
+    if (isHalf) return;
+    const delaying = flows.delayResets(this.#address);
+    // A busy kernel can take seconds for the rules, and a holder has to give way at once.
+    if (!this.isBusy) await delaying;
   }
 
   /** Resolves when the node holds the address, or another one was faster. The connections may follow later. */

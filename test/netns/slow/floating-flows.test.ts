@@ -16,6 +16,7 @@ const OWN_PORT = 443;
 const TABLES_OF_0_3_0 = `
   table arp weft_keep_c0a86332 { chain questions { type filter hook input priority 0; }; }
   table ip weft_pass_c0a86332 { chain pass_on { type filter hook prerouting priority -170; }; }`;
+const TABLE_OF_KILLED_DAEMON = "table ip weft_delay_c0a86332 { chain unknown_connection { }; }";
 /** `conntrack` exits with status 1 if it finds no entry. */
 const FORGET_UDP = "for family in ipv4 ipv6; do conntrack -D -p udp -f $family || [ $? = 1 ]; done";
 const ARP_SENDER = "net.ipv4.conf.all.arp_announce";
@@ -191,14 +192,16 @@ for (const hook of ["newest", "none"] as const) {
       const [holder, alone] = hosts;
       const address = FLOATING[hook === "none" ? 0 : 1];
       await clients.open(flowsTo([address], PORT, 1, ["talks"]));
-      const outcomes = async () => {
+      // The renewals of the rules must not prolong the delay.
+      const isReset = async () => {
         await alone.handover({ step: "delay-resets", address });
-        return (await clients.check([], 1_000 * PATIENCE)).map(({ outcome }) => outcome);
+        return (await clients.check([], 1_000))[0]?.outcome === "reset";
       };
       const work = async () => {
         await clients.open(flowsTo([address], PORT, 1, ["talks"]));
-        assert.equal((await outcomes())[1], "alive");
-        await until(async () => (await outcomes())[0] === "reset", { what: "the reset" });
+        assert.match(await alone.run("nft", "list", "tables"), /weft_delay_/);
+        await until(isReset, { what: "the reset" });
+        assert.equal((await clients.check())[1]?.outcome, "alive");
       };
       await floating.moves
         .drawClient(alone, holder, address, work)
@@ -326,7 +329,7 @@ for (const hook of ["newest", "none"] as const) {
       await openToAllTasks();
       await move(1);
       await hosts[1].run("nft", TABLES_OF_0_3_0);
-      await hosts[2].handover({ step: "delay-resets", address: FLOATING[0] });
+      await hosts[2].run("nft", TABLE_OF_KILLED_DAEMON);
       await hosts[1].run("ip", "address", "add", `${FLOATING[0]}/32`, "dev", "lo", "scope", "host");
       for (const host of hosts) {
         assert.match(await host.run("nft", "list", "tables"), /weft_move_/);

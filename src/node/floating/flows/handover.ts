@@ -27,11 +27,11 @@ export interface FlowHandover {
    * `holder`: the index of the node that has the address now, if it is known.
    */
   release(address: string, drop: () => Promise<void>, holder?: number): Promise<void>;
-  /** Runs on a node that is cut off, every few seconds. For a while, it does not reset another holder's connections at once. */
+  /** Runs on a node that is cut off, every few seconds. For a while, it does not reset another holder's connections at once. Never rejects. */
   delayResets(address: string): Promise<void>;
-  /** The kernel's state stays, and expires by itself. */
+  /** Waits for the handovers to this node, and removes this daemon's rules. */
   stop(): Promise<void>;
-  /** Removes that state, when the node leaves the cluster. */
+  /** Removes the rules of all daemons, when the node leaves the cluster. */
   reset(): Promise<void>;
 }
 
