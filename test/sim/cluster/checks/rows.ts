@@ -40,6 +40,13 @@ class Ledger {
     this.#copies.set(target, new Set(this.on(source)));
   }
 
+  /** Whether the node has a copy with all rows that `stay` protects. */
+  isCurrent(volume: string, { name, engine }: SimNode): boolean {
+    const rows = this.on(`${volume} on ${name}`);
+    const isLacking = (row: Row) => row.volume === volume && row.isProtected && !rows.has(row);
+    return engine.hasVolume(volume) && !this.acknowledged.values().some(isLacking);
+  }
+
   /** A user has chosen this copy, and given up the rows of the others. */
   choose(volume: string, { name }: SimNode): void {
     const kept = this.on(`${volume} on ${name}`);

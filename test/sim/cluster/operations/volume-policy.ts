@@ -1,6 +1,7 @@
 /** `weft volume policy stay`. Until this operation, a cluster has the policy `leave`. */
 import { meetsExpressions } from "../../../../src/shared/cluster/nodes/constraints.ts";
 import type { Service } from "../../../../src/shared/cluster/objects.ts";
+import { ledgerOf } from "../checks/rows.ts";
 import type { Cluster } from "../cluster.ts";
 import type { SimNode } from "../node.ts";
 import { anyManager, type Operation } from "./operation.ts";
@@ -22,7 +23,8 @@ export function hasChosenStay({ objects }: Cluster): boolean {
 export function awaitsDrainedNode(cluster: Cluster, { spec }: Service): boolean {
   const volume = spec.taskTemplate.containerSpec.mounts?.[0]?.source ?? "";
   const hasIt = (node: SimNode) =>
-    cluster.objectOf(node)?.spec.availability === "drain" && node.engine.hasVolume(volume);
+    cluster.objectOf(node)?.spec.availability === "drain" &&
+    ledgerOf(cluster).isCurrent(volume, node);
   return hasChosenStay(cluster) && cluster.nodes.some(hasIt);
 }
 
@@ -35,7 +37,7 @@ export function awaitsExcludedNode(cluster: Cluster, { spec }: Service): boolean
     return (
       object !== undefined &&
       !meetsExpressions(placement?.constraints, object) &&
-      node.engine.hasVolume(containerSpec.mounts?.[0]?.source ?? "") &&
+      ledgerOf(cluster).isCurrent(containerSpec.mounts?.[0]?.source ?? "", node) &&
       tasks.every(({ host }) => host === node.host)
     );
   };
