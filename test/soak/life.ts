@@ -22,6 +22,8 @@ export interface LifeInit {
   readonly random: Random;
   /** The time for the checks to pass, once no service is starting or being updated. */
   readonly patienceMs: number;
+  /** Multiplies the manual's limits, for a busy machine. */
+  readonly slowness: number;
   readonly features: Features;
 }
 
@@ -43,6 +45,7 @@ export class Life implements AsyncDisposable {
   readonly cluster: SoakCluster;
   readonly stacks: Stacks;
   readonly checks: Checks;
+  readonly slowness: number;
   readonly #patienceMs: number;
   readonly #found: Fault[] = [];
   /** The expectations that have failed and still do. Each is reported once, and not waited for again. */
@@ -50,10 +53,16 @@ export class Life implements AsyncDisposable {
   #awaited: string[] = [];
   readonly #watch: Watch;
 
-  constructor(cluster: SoakCluster, stacks: Stacks, checks: Checks, patienceMs: number) {
+  constructor(
+    cluster: SoakCluster,
+    stacks: Stacks,
+    checks: Checks,
+    { patienceMs, slowness }: Pick<LifeInit, "patienceMs" | "slowness">,
+  ) {
     this.cluster = cluster;
     this.stacks = stacks;
     this.checks = checks;
+    this.slowness = slowness;
     this.#patienceMs = patienceMs;
     this.#watch = new Watch(checks.invariants);
   }
@@ -61,7 +70,7 @@ export class Life implements AsyncDisposable {
   /** Deploys nothing. */
   static async prepare(cluster: SoakCluster, init: LifeInit): Promise<Life> {
     const stacks = await Stacks.prepare(cluster, init.random, init.features);
-    return new Life(cluster, stacks, await Checks.start(cluster.lab, stacks), init.patienceMs);
+    return new Life(cluster, stacks, await Checks.start(cluster.lab, stacks), init);
   }
 
   /** The operation, followed by all checks. Its failure is a fault too. */

@@ -70,7 +70,7 @@ export async function soak(
   await using cluster = await SoakCluster.create(REPLICAS, hasServices ? SERVICES : ["web"], hosts);
   const random = seededRandom(seed);
   const features = commit === undefined ? ALL_FEATURES : await featuresOf(commit);
-  const lifeInit = { random: fork(random), patienceMs, features };
+  const lifeInit = { random: fork(random), patienceMs, slowness, features };
   await using life = hasStacks ? await Life.prepare(cluster, lifeInit) : undefined;
   await using loads = await Loads.start(cluster, hasServices ? {} : LIGHT_LOAD);
   const results: SoakResult[] = [];

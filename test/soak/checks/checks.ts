@@ -99,6 +99,7 @@ export class Checks {
   keepConnections(
     isSelected: (address: string) => boolean,
     stranded: readonly string[] = [],
+    timeoutMs?: number,
   ): Promise<() => Promise<Look>> {
     const { lan, hosts } = this.surroundings;
     const probes = this.probes.filter(({ client, request, answer }) => {
@@ -108,7 +109,7 @@ export class Checks {
       const isLasting = client === lan || !this.#stacks.addresses.includes(request.address);
       return isLasting && answer !== undefined && isAtPort && isSelected(request.address);
     });
-    return keepConnections(hosts, probes, stranded);
+    return keepConnections(hosts, probes, stranded, timeoutMs);
   }
 
   async #tryClosedWays(from: Client): Promise<readonly Fault[]> {

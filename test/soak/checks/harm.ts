@@ -3,7 +3,7 @@ import type { Incident } from "../../../src/lab/load.ts";
 import { breach, type Fault } from "./fault.ts";
 
 /** The limits of internals/architecture.md. */
-const DEAD_NODE_MS = 3_000;
+export const DEAD_NODE_MS = 3_000;
 const HUNG_NODE_MS = 10_000;
 const STOPPED_ENDPOINT_MS = 200;
 const REPLACED_MS = 5_000;

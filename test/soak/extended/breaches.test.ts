@@ -95,7 +95,10 @@ function appsOf(seed: number): readonly DeployedApp[] {
 
 function lifeWith(invariants: readonly Look[]): Life {
   const stacks = { [Symbol.dispose]() {} } as Stacks;
-  return new Life({} as SoakCluster, stacks, { invariants } as Checks, 90_000);
+  return new Life({} as SoakCluster, stacks, { invariants } as Checks, {
+    patienceMs: 90_000,
+    slowness: 1,
+  });
 }
 
 function expectations(life: Life): readonly string[] {

@@ -5,6 +5,7 @@ import type { Host } from "../../../src/lab/host.ts";
 import type { Service } from "../../../src/lab/process.ts";
 import { until } from "../../../src/lab/until.ts";
 import { floatingOf, isAtNodes } from "../checks/app-probes.ts";
+import { DEAD_NODE_MS } from "../checks/harm.ts";
 import { holdersOf } from "../checks/kernels.ts";
 import type { Life } from "../life.ts";
 import type { Operation } from "../operations.ts";
@@ -27,7 +28,7 @@ export function cutMigration(life: Life): Operation {
     const filter = ["--filter", "label=com.docker.swarm.service.name=data_migrate"];
     for (const host of life.cluster.lab.hosts) {
       if ((await host.engineOk(["ps", "--quiet", ...filter])) !== "")
-        return await cutOff(life, host);
+        return await cutOff(life, host, drawClient);
     }
     assert.fail("no host runs the migration");
   });
@@ -36,7 +37,7 @@ export function cutMigration(life: Life): Operation {
 export function cutHolder(life: Life): Operation {
   const operation = unplanned("cut off the holder of a floating address", async () => {
     const [holder] = floatingAddresses(life).flatMap(await holdersOf(life.cluster.lab.hosts));
-    await cutOff(life, holder ?? assert.fail("no host has a floating address"));
+    await cutOff(life, holder ?? assert.fail("no host has a floating address"), drawClient);
   });
   return { ...operation, isPossible: () => floatingAddresses(life).length > 0 };
 }
@@ -106,13 +107,16 @@ async function listenAt(host: Host, port: number): Promise<Service> {
 }
 
 /** The host holds the floating addresses on its side of the cut. Connections to the other holders have to survive its return. */
-async function cutOff(life: Life, host: Host): Promise<void> {
+async function cutOff(life: Life, host: Host, beforeReturn?: typeof drawClient): Promise<void> {
   const kept = await life.cluster.outage("host dies", host, async (stranded) => {
     await host.loss(100);
     await pause(CUT_MS);
     try {
       const isFloating = (address: string) => floatingAddresses(life).includes(address);
-      return await life.checks.keepConnections(isFloating, stranded);
+      const restMs = Math.max(0, DEAD_NODE_MS * life.slowness - CUT_MS);
+      const opened = await life.checks.keepConnections(isFloating, stranded, restMs);
+      await beforeReturn?.(life, host);
+      return opened;
     } finally {
       await host.loss(0);
     }
@@ -120,6 +124,15 @@ async function cutOff(life: Life, host: Host): Promise<void> {
   await allReady(life);
   await life.check();
   await life.expect(await kept());
+}
+
+/** The client learns the host's MAC address, as if the cut had ended between the host's probe and its announcement. */
+async function drawClient(life: Life, host: Host): Promise<void> {
+  const mac = (await host.execOk(["cat", "/sys/class/net/eth0/address"])).trim();
+  for (const address of floatingAddresses(life)) {
+    const entry = [address, "lladdr", mac, "dev", "eth0", "nud", "reachable"];
+    await life.cluster.lab.client().execOk(["ip", "neighbour", "replace", ...entry]);
+  }
 }
 
 function runningApps({ stacks }: Life): readonly DeployedApp[] {
