@@ -203,9 +203,11 @@ for (const hook of ["newest", "none"] as const) {
         await until(isReset, { what: "the reset" });
         assert.equal((await clients.check())[1]?.outcome, "alive");
       };
-      await floating.moves
-        .drawClient(alone, holder, address, work)
-        .finally(() => floating.moves.announce(holder, address));
+      try {
+        await floating.moves.drawClient(alone, holder, address, work);
+      } finally {
+        await floating.moves.announce(holder, address);
+      }
       assert.doesNotMatch(await alone.run("nft", "list", "tables"), /weft_delay_/);
     });
 
