@@ -44,7 +44,7 @@ class Ledger {
   isCurrent(volume: string, { name, engine }: SimNode): boolean {
     const rows = this.on(`${volume} on ${name}`);
     const isLacking = (row: Row) => row.volume === volume && row.isProtected && !rows.has(row);
-    return engine.hasVolume(volume) && !this.acknowledged.values().some(isLacking);
+    return engine.hasVolume(volume) && ![...this.acknowledged].some(isLacking);
   }
 
   /** A user has chosen this copy, and given up the rows of the others. */
