@@ -57,6 +57,7 @@ class LineProcess {
   /** The exit status, or the signal's name. */
   readonly #exit: Promise<number | string | null>;
   readonly #waiting: ((line: string | undefined) => void)[] = [];
+  #isClosed = false;
   constructor(namespace: string, script: string, args: readonly string[]) {
     const path = resolvePath(import.meta.dirname, script);
     const command = ["netns", "exec", namespace, ...NODE, path, ...args];
@@ -68,13 +69,14 @@ class LineProcess {
     const lines = createInterface({ input: this.child.stdout });
     lines.on("line", (line) => this.#waiting.shift()?.(line));
     lines.on("close", () => {
+      this.#isClosed = true;
       for (const give of this.#waiting.splice(0)) give(undefined);
     });
   }
   async tell(request: unknown): Promise<unknown> {
     const answer = new Promise<string | undefined>((resolve) => this.#waiting.push(resolve));
     this.child.stdin?.write(`${JSON.stringify(request)}\n`);
-    const line = await answer;
+    const line = this.#isClosed ? undefined : await answer;
     if (line !== undefined) return JSON.parse(line);
     throw new Error(`the process ended without an answer: ${await this.#exit}`);
   }
