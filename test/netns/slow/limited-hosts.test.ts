@@ -9,6 +9,7 @@ import {
   makeService,
   makeView,
 } from "../../../src/node/datapath/testing/datapath-views.ts";
+import { renewal } from "../../../src/node/floating/flows/delayed-resets.ts";
 import * as rules from "../../../src/node/floating/flows/rules.ts";
 import { withOldestNftables } from "../../support/oldest-tools.ts";
 import { whyNot } from "../datapath/lab.ts";
@@ -72,12 +73,14 @@ describe("the tables for a floating address's connections", { skip: whyNot() }, 
         rules.handoverTable(address),
         rules.assignment(address, "guarded", ["udp timeout 2s"]),
         ...rules.flowAdditions(address, "flows", [{ protocol: "tcp", source: end, target: end }]),
+        renewal(address),
+        renewal(address),
       ];
     });
     const script = 'for each; do nft "$each"; done; nft list tables';
     const start = [...(await withOldestNftables()), "unshare", "--net"];
     const tables = await runOk([...start, "sh", "-ec", script, "sh", ...transactions]);
-    assert.equal(tables.match(/weft_/g)?.length, 2);
+    assert.equal(tables.match(/weft_/g)?.length, 4);
   });
 });
 

@@ -52,29 +52,38 @@ export class DelayedResets {
   }
 }
 
-/** `flush table` keeps the sets' elements, so a renewal prolongs no delay. If the sets are full, resets come at once. */
-function renewal(address: string): string {
+/**
+ * The sets keep their connections, so a renewal prolongs no delay. If they are full, resets come at once. Each object has a
+ * command of its own, because nftables 0.9.8 crashes at a table's block after `add table` and `flush table`.
+ */
+export function renewal(address: string): string {
   const ip = familyOf(address);
   const table = tableOf(address, "delay");
   const connection = `${ip} saddr . tcp sport . tcp dport`;
   const ofConnections = `type ${addressTypeOf(ip)} . inet_service . inet_service; flags dynamic,timeout; size ${FLOWS_MAX};`;
-  return `add table ${table}
-  flush table ${table}
-  table ${table} {
-    set active { type inet_proto; flags timeout; }
-    set seen { ${ofConnections} timeout ${SEEN_S}s; }
-    set waiting { ${ofConnections} timeout ${DELAY_S}s; }
-    chain unknown_connection {
-      ${connection} != @seen add @seen { ${connection} } add @waiting { ${connection} }
-      ${connection} @waiting drop
-    }
-    chain after_conntrack {
-      type filter hook prerouting priority -159;
-      ct state established,related,untracked accept
-      tcp flags & (syn | ack) == syn accept
-      ${ip} daddr ${address} meta l4proto @active fib daddr type local goto unknown_connection
-    }
-  }
-  flush set ${table} active
-  add element ${table} active { tcp timeout ${LIFETIME_S}s }`;
+  const chains = {
+    unknown_connection: [
+      `${connection} != @seen add @seen { ${connection} } add @waiting { ${connection} }`,
+      `${connection} @waiting drop`,
+    ],
+    after_conntrack: [
+      "ct state established,related,untracked accept",
+      "tcp flags & (syn | ack) == syn accept",
+      `${ip} daddr ${address} meta l4proto @active fib daddr type local goto unknown_connection`,
+    ],
+  };
+  return [
+    `add table ${table}`,
+    `add set ${table} active { type inet_proto; flags timeout; }`,
+    `add set ${table} seen { ${ofConnections} timeout ${SEEN_S}s; }`,
+    `add set ${table} waiting { ${ofConnections} timeout ${DELAY_S}s; }`,
+    `add chain ${table} unknown_connection`,
+    `add chain ${table} after_conntrack { type filter hook prerouting priority -159; }`,
+    ...Object.entries(chains).flatMap(([chain, rules]) => [
+      `flush chain ${table} ${chain}`,
+      ...rules.map((rule) => `add rule ${table} ${chain} ${rule}`),
+    ]),
+    `flush set ${table} active`,
+    `add element ${table} active { tcp timeout ${LIFETIME_S}s }`,
+  ].join("\n");
 }
