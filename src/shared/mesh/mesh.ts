@@ -162,7 +162,7 @@ export interface MeshEndpoint {
   readonly aliases?: readonly string[];
   /**
    * Target ports that the task serves over IPv6 in the ingress network, sorted, as "tcp/80". None when absent. IPv6
-   * clients reach only these.
+   * clients reach only these. With an empty list, the task keeps its open IPv6 connections.
    */
   readonly ipv6Ports?: readonly string[];
   /**

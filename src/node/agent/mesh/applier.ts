@@ -24,6 +24,7 @@ import { type KeeperEndpoint, type PortRequest, reservationKey } from "../../kee
 import type { FactsOf } from "../facts.ts";
 import { type KeeperLink, reservedKeys } from "../keeper-link.ts";
 import type { TunnelEncryption } from "../node-encryption.ts";
+import { AnnouncedIPv6 } from "./announced-ipv6.ts";
 import { type NameSet, networkNames, type ZoneInit, zoneNames } from "./answered-names.ts";
 import { AwaitedServices } from "./awaited-services.ts";
 import { correctedMesh, overridesIn } from "./corrected-mesh.ts";
@@ -96,6 +97,7 @@ export class MeshApplier {
   readonly #loop: Reconciler;
   readonly #leaving: LeavingVirtualIPs;
   readonly #handover: PortHandover;
+  readonly #announcedIPv6 = new AnnouncedIPv6();
   readonly #awaited: AwaitedServices;
   /** Ports whose service limits them to interfaces that this host does not have. */
   #placeless: readonly PortProblem[] = [];
@@ -214,7 +216,8 @@ export class MeshApplier {
     const { mesh, endpoints = [], portResults, tunnelBroken } = facts.now;
     if (mesh === undefined) return false;
     const overrides = overridesIn(facts.now);
-    const corrected = this.#awaited.mark(correctedMesh(mesh, overrides), mesh, overrides);
+    const announced = this.#announcedIPv6.keep(correctedMesh(mesh, overrides), overrides);
+    const corrected = this.#awaited.mark(announced, mesh, overrides);
     const reserved = reservedKeys(portResults);
     const early = [...free, ...ports.renumbered()];
     this.#hostPorts = ports.hostPorts();

@@ -12,7 +12,8 @@ import type { VolumeAssignment } from "../../../shared/protocol/assignment.ts";
 import type { ConnectionState } from "../../datapath/requests/connection-state.ts";
 import { FakeProxy } from "../../proxy/testing/fake-proxy.ts";
 import { type FakeProgram, FakeRuntime } from "../../runtime/testing/fake-runtime.ts";
-import { Agent } from "../agent.ts";
+import { Agent, type AgentComponents } from "../agent.ts";
+import type { EndpointOverrides } from "../mesh/corrected-mesh.ts";
 import type { ConnectionKey } from "../tasks/task-requests.ts";
 import type { TaskSockets } from "../tasks/task-sockets.ts";
 import { fakeAgentParts, quietProbes } from "./fake-parts.ts";
@@ -77,6 +78,8 @@ export class FakeNode {
   agent: Agent;
   readonly #directory: string;
   readonly #plugins: Plugins;
+  #overrides: EndpointOverrides = new Map();
+  #onOverrides: () => void = () => {};
 
   /** `plugins`: Docker's plugins of the host. */
   constructor(directory: string, plugins = NO_PLUGINS) {
@@ -85,11 +88,27 @@ export class FakeNode {
     this.agent = this.#daemon();
   }
 
+  /** Sets what the gossip knows about endpoints. */
+  announce(overrides: EndpointOverrides): void {
+    this.#overrides = overrides;
+    this.#onOverrides();
+  }
+
+  #gossip(): AgentComponents["gossip"] {
+    const { gossip } = fakeAgentParts();
+    const onOverrides = (callback: () => void) => {
+      this.#onOverrides = callback;
+    };
+    const endpoints = { ...gossip.endpoints, overrides: () => this.#overrides, onOverrides };
+    return { ...gossip, endpoints };
+  }
+
   #daemon(): Agent {
     const { runtime, keeper, datapath, clock, meters } = this;
     return new Agent(
       {
         ...fakeAgentParts(),
+        gossip: this.#gossip(),
         runtime,
         keeper,
         ensureKeeper: async () => {},
