@@ -1041,3 +1041,19 @@ describe("logs of tasks", () => {
     assert.equal((await second).done, true);
   });
 });
+
+it("a restarted daemon keeps forwarding to a task that only the gossip has shown as ready", async () => {
+  const node = await makeNode().start();
+  const mesh = mapServices(makeMesh(1, [8080], ["t1"]), (service) => ({
+    ...service,
+    endpoints: service.endpoints.map((one) => ({ ...one, nodeIndex: 2, state: "starting" })),
+  }));
+  node.agent.onMesh(mesh);
+  node.announce(new Map([["t1", { state: "ready" }]]));
+  await node.assign();
+  const viewCount = node.datapath.views.length;
+  await node.restart();
+  const views = node.datapath.views.slice(viewCount);
+  const states = views.map(({ services }) => services[0]?.endpoints[0]?.state);
+  assert.deepEqual(new Set(states), new Set(["live"]));
+});

@@ -263,6 +263,7 @@ export class Agent implements Startable, SessionHandler {
       const tasks = memory.tasks.map((task) => ({ task }));
       this.#facts.set("assigned", { tasks, isCurrent: false });
       this.#gossip.endpoints.restoreHidden(memory.hidden ?? []);
+      this.#gossip.endpoints.restoreReady(new Map(memory.ready));
       if (mesh !== undefined) this.#setMesh(mesh);
     }
     this.#link.start();

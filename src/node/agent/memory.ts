@@ -3,7 +3,7 @@
  *
  *     memory.json   everything, written seldom: it grows with the cluster, and each write reaches the disk
  *     tasks.json    this node's tasks, written soon
- *     mesh.json     the mesh and its hidden tasks, written soon, but in memory (/run), so a boot removes it
+ *     mesh.json     the mesh with its hidden and ready tasks, written soon, but in memory (/run), so a boot removes it
  *
  * Registry credentials are in none of them. The environment of tasks is, so the files are readable by root alone.
  */
@@ -20,6 +20,7 @@ import { withoutQuotedSecret } from "../../shared/cluster/tasks/payload-template
 import type { Mesh } from "../../shared/mesh/mesh.ts";
 import type { RuntimeDescription } from "../runtime/runtime.ts";
 import type { FactReader, NodeFacts } from "./facts.ts";
+import type { EndpointOverride } from "./mesh/corrected-mesh.ts";
 import { meshOfStored, type StoredMesh, storedMeshText } from "./stored-mesh.ts";
 
 const FORMAT: FileFormat = { current: 1, since: "0.1.0", migrations: [] };
@@ -37,6 +38,8 @@ export interface AgentMemory {
   readonly mesh?: Mesh;
   /** Tasks of the mesh that this node knows or suspects to be gone. Without a manager, the mesh keeps them. */
   readonly hidden?: readonly string[];
+  /** Tasks that serve, although the mesh knows them as starting. Absent in files of earlier versions. */
+  readonly ready?: readonly (readonly [taskID: string, override: EndpointOverride])[];
   /** The runtime's description of this node. */
   readonly runtime?: RuntimeDescription;
 }
@@ -79,7 +82,8 @@ export class MemoryFiles {
     });
     this.#mesh = file(join(runDir, "mesh.json"), 0, () => {
       const { mesh } = snapshot();
-      return mesh === undefined ? {} : { mesh, ...present({ hidden: hiddenIn(facts.now) }) };
+      const ready = [...facts.now.announced].filter(([, { state }]) => state === "ready");
+      return mesh === undefined ? {} : { mesh, ...present({ hidden: hiddenIn(facts.now), ready }) };
     });
     facts.watch(["assigned", "tasks", "engine"], () => this.#markTasks());
     facts.watch(["mesh"], () => this.#markMesh());
@@ -104,6 +108,7 @@ export class MemoryFiles {
         runtime: own.runtime,
         drainingSince: own.drainingSince,
         hidden: mesh?.hidden,
+        ready: mesh?.ready,
         mesh: found && meshOfStored(found),
       }),
     };

@@ -7,7 +7,7 @@ import type { EndpointCorrections } from "./endpoint-corrections.ts";
 export interface AgentGossip {
   readonly endpoints: Pick<
     EndpointCorrections,
-    "restoreHidden" | "starting" | "overrides" | "onOverrides"
+    "restoreHidden" | "restoreReady" | "starting" | "overrides" | "onOverrides"
   >;
   setMesh(mesh: Mesh): void;
   /** Sets this node's announcements about its own endpoints. */

@@ -104,6 +104,11 @@ export class EndpointCorrections {
     this.#dead.assumeSilent(taskIDs);
   }
 
+  /** Keeps the connections of tasks that only the last daemon's gossip has shown as ready. Called before the first mesh. */
+  restoreReady(ready: EndpointOverrides): void {
+    this.#ready = ready;
+  }
+
   setMesh(mesh: Mesh): void {
     this.#unknownTimer ??= this.#components.clock.timer("gossip unknown", UNKNOWN_MS, () => {
       this.#hiddenBefore = undefined;
@@ -281,7 +286,7 @@ export class EndpointCorrections {
   /** A ready task stays ready until managers report more about it, since its node stops repeating the announcement. */
   #stillStarting(): Map<string, EndpointOverride> {
     const starting = this.#assigned()?.starting;
-    return new Map([...this.#ready].filter(([taskID]) => starting?.has(taskID) === true));
+    return new Map([...this.#ready].filter(([taskID]) => starting?.has(taskID) ?? true));
   }
 
   #noteReady(

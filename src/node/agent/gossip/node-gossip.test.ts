@@ -66,6 +66,7 @@ class Nodes implements AsyncDisposable {
     assigned: Mesh,
     clock: Clock = pacedClock,
     hidden?: readonly string[],
+    ready: readonly string[] = [],
   ): NodeGossip {
     const node = new NodeGossip({
       nodeID,
@@ -92,6 +93,7 @@ class Nodes implements AsyncDisposable {
     node.endpoints.onOverrides(() => this.#wake());
     this.nodes.set(nodeID, node);
     node.endpoints.restoreHidden(hidden ?? []);
+    node.endpoints.restoreReady(new Map(ready.map((taskID) => [taskID, { state: "ready" }])));
     node.endpoints.setConnected(hidden === undefined);
     node.setKeys(KEYS);
     node.setMesh(assigned);
@@ -176,6 +178,15 @@ test("without managers, a task that becomes ready is ready on all nodes, until i
   await nodes.until(() => nodes.of("n1").endpoints.overrides().get("t3")?.state === "ready");
   nodes.of("n1").setMesh(mesh());
   assert.deepEqual([...nodes.of("n1").endpoints.overrides()], [], "managers know it to run");
+});
+
+test("a restarted daemon knows ready tasks at once, until they end or managers know more", async () => {
+  await using nodes = new Nodes();
+  await nodes.of("n1").stop();
+  const { endpoints } = nodes.start("n1", starting("t3"), pacedClock, [], ["t2", "t3", "removed"]);
+  assert.deepEqual([...endpoints.overrides()], [["t3", { state: "ready" }]]);
+  nodes.of("n3").setOwn(announcedEndpoints({ gone: ["t3"] }));
+  await nodes.until(() => endpoints.overrides().get("t3")?.state === "gone");
 });
 
 test("no node can create endpoints of others, or its own where managers have not placed them", async () => {

@@ -99,7 +99,13 @@ export class FakeNode {
     const onOverrides = (callback: () => void) => {
       this.#onOverrides = callback;
     };
-    const endpoints = { ...gossip.endpoints, overrides: () => this.#overrides, onOverrides };
+    const restoreReady = (ready: EndpointOverrides) => this.announce(ready);
+    const endpoints = {
+      ...gossip.endpoints,
+      overrides: () => this.#overrides,
+      onOverrides,
+      restoreReady,
+    };
     return { ...gossip, endpoints };
   }
 

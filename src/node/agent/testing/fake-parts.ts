@@ -32,6 +32,7 @@ export function fakeAgentParts() {
       setOwn() {},
       endpoints: {
         restoreHidden() {},
+        restoreReady() {},
         starting: () => new Map(),
         overrides: () => new Map(),
         onOverrides() {},
