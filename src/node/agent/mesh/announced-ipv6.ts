@@ -1,6 +1,6 @@
 /**
  * Keeps the IPv6 connections of a task that has just started. The gossip announces its IPv6 ports, but only until managers
- * know that it runs. Their mesh may get those ports later. In between, the datapath would take the IPv6 address for gone.
+ * know that it runs. Their mesh may get those ports later. In between, the datapath would delete the connections.
  * The task gets no new IPv6 clients in that time, and its UDP flows are balanced again.
  */
 import { ingressOf, type Mesh, type MeshEndpoint } from "../../../shared/mesh/mesh.ts";

@@ -27,7 +27,7 @@ export interface FlowHandover {
    * `holder`: the index of the node that has the address now, if it is known.
    */
   release(address: string, drop: () => Promise<void>, holder?: number): Promise<void>;
-  /** Runs on a node that is cut off, every few seconds. For a while, it does not reset another holder's connections at once. Never rejects. */
+  /** Delays the resets of unknown connections, which may be another holder's. A node repeats it while it is cut off. Never rejects. */
   delayResets(address: string): Promise<void>;
   /** Waits for the handovers to this node, and removes this daemon's rules. */
   stop(): Promise<void>;
