@@ -164,21 +164,23 @@ export function endpointsByAddress(view: MeshView): ReadonlyMap<string, MeshEndp
 
 function indexEndpoints(view: MeshView): ReadonlyMap<string, MeshEndpoint> {
   const endpoints = new Map<string, MeshEndpoint>();
-  for (const port of view.hostPorts) endpoints.set(port.address, hostEndpoint(view, port));
   for (const service of view.services) {
     for (const endpoint of service.endpoints) endpoints.set(endpoint.address, endpoint);
+  }
+  for (const port of view.hostPorts) {
+    const { taskID, address } = port;
+    const known = endpoints.get(address);
+    const endpoint = known ?? { taskID, address, nodeIndex: view.self.index, state: "live" };
+    endpoints.set(address, withIPv6Of(port, endpoint));
   }
   return endpoints;
 }
 
-function hostEndpoint(view: MeshView, port: HostPort): MeshEndpoint {
-  return {
-    taskID: port.taskID,
-    address: port.address,
-    nodeIndex: view.self.index,
-    state: "live",
-    ...(port.ipv6 === true ? { ipv6Ports: [portKey(port.protocol, port.targetPort)] } : {}),
-  };
+/** A host-mode port gets IPv6 clients before the managers' mesh shows that its task serves them. */
+function withIPv6Of(port: HostPort, endpoint: MeshEndpoint): MeshEndpoint {
+  if (port.ipv6 !== true) return endpoint;
+  const ipv6Ports = new Set(endpoint.ipv6Ports).add(portKey(port.protocol, port.targetPort));
+  return { ...endpoint, ipv6Ports: [...ipv6Ports].sort() };
 }
 
 export function isReserved(view: MeshView, port: MeshPort): boolean {
