@@ -1,8 +1,8 @@
 /** Reports this node's state to its session: the whole state to a new one, then each change. */
-import { defined } from "../../base/data/defined.ts";
 import { isTerminal, type TaskStatus } from "../../shared/cluster/objects.ts";
 import type { SessionReporter, TaskAssignment } from "../../shared/protocol/assignment.ts";
 import type { FactReader, NodeFacts } from "./facts.ts";
+import { seenByOthers } from "./tasks/task-status.ts";
 
 export class SessionReports {
   readonly #facts: FactReader;
@@ -75,15 +75,9 @@ export class SessionReports {
     for (const [taskID, { status }] of this.#facts.now.tasks) this.#report(taskID, status);
   }
 
-  /** Without IPv6 in the mesh here, IPv6 clients of other nodes could not reach the task: its IPv6 ports are left out. */
   #report(taskID: string, status: TaskStatus): void {
     this.#reported.add(status);
-    const { ipv6Ports, ...rest } = status;
-    const reachable = this.#hidesIPv6 ? undefined : ipv6Ports;
-    this.#reporter?.reportStatus({
-      taskID,
-      status: { ...rest, ...defined({ ipv6Ports: reachable }) },
-    });
+    this.#reporter?.reportStatus({ taskID, status: seenByOthers(status, this.#facts.now.ipv6) });
   }
 
   #reportDescription(): void {

@@ -2,6 +2,7 @@
 import type { Clock, Timer } from "../../../base/clock.ts";
 import { isTerminal } from "../../../shared/cluster/objects.ts";
 import type { FactReader } from "../facts.ts";
+import { seenByOthers } from "../tasks/task-status.ts";
 import type { AgentGossip } from "./agent-gossip.ts";
 import { LATE_MESH_MS, ownEndpoints } from "./own-endpoints.ts";
 import { RemovedEndpoints } from "./removed-endpoints.ts";
@@ -22,7 +23,7 @@ export class OwnAnnouncement {
   constructor(components: OwnAnnouncementComponents) {
     this.#components = components;
     this.#removed = new RemovedEndpoints(components.nodeID);
-    components.facts.watch(["tasks", "silent", "gone"], () => this.#announce());
+    components.facts.watch(["tasks", "silent", "gone", "ipv6"], () => this.#announce());
   }
 
   stop(): void {
@@ -32,7 +33,7 @@ export class OwnAnnouncement {
 
   #announce(): void {
     const { facts, nodeID, clock, gossip } = this.#components;
-    const { mesh, gone, silent, tasks } = facts.now;
+    const { mesh, gone, silent, tasks, ipv6 } = facts.now;
     if (mesh === undefined) return;
     const ended = new Set(gone);
     // Managers may remove an ended task before this node notices that its link is gone.
@@ -45,7 +46,10 @@ export class OwnAnnouncement {
       silent,
       now: clock.now(),
       starting: gossip.endpoints.starting(),
-      tasks: tasks.values(),
+      tasks: Array.from(tasks.values(), ({ task, status }) => ({
+        task,
+        status: seenByOthers(status, ipv6),
+      })),
     });
     gossip.setOwn(own);
     this.#timer?.cancel();

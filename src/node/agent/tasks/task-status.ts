@@ -108,6 +108,15 @@ export function servingIPv6(status: TaskStatus, served: readonly string[]): Task
 }
 
 /**
+ * The status that managers and the gossip get. If the mesh has no IPv6 on this host, IPv6 clients of other nodes cannot reach
+ * the task. So its IPv6 ports are left out.
+ */
+export function seenByOthers(status: TaskStatus, hasIPv6: boolean | undefined): TaskStatus {
+  const { ipv6Ports: _unreachable, ...rest } = status;
+  return hasIPv6 === false ? rest : status;
+}
+
+/**
  * Names the ports that are served over IPv4 only, after the last check. Returns the same status if it names them already.
  */
 export function relayed(status: TaskStatus, ports: readonly PortConfig[]): TaskStatus {

@@ -145,13 +145,15 @@ describe("a task that publishes a port", () => {
     node.agent.onMesh(makeMesh(2));
     await node.assign(withIPv6(publishing("tcp")));
     await pass(0);
-    for (const [ipv6, reportCount] of [
+    for (const [ipv6, ports] of [
       [false, undefined],
       [true, ["tcp/80"]],
     ] as const) {
       node.datapath.turnIPv6(ipv6);
       await pass(0);
-      assert.deepEqual(stateNow()?.ipv6Ports, reportCount);
+      assert.deepEqual(stateNow()?.ipv6Ports, ports);
+      const announced = node.ownEndpoints.map(({ ipv6Ports }) => ipv6Ports);
+      assert.deepEqual(announced, [ports ?? []], "the gossip agrees with the managers");
       assert.equal(stateNow()?.state, "running");
     }
   });

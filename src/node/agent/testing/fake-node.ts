@@ -10,6 +10,7 @@ import type { Plugins } from "../../../shared/plugins/plugins.ts";
 import { NO_PLUGINS } from "../../../shared/plugins/testing/no-plugins.ts";
 import type { VolumeAssignment } from "../../../shared/protocol/assignment.ts";
 import type { ConnectionState } from "../../datapath/requests/connection-state.ts";
+import type { AnnouncedEndpoint } from "../../gossip/endpoint-announcements.ts";
 import { FakeProxy } from "../../proxy/testing/fake-proxy.ts";
 import { type FakeProgram, FakeRuntime } from "../../runtime/testing/fake-runtime.ts";
 import { Agent, type AgentComponents } from "../agent.ts";
@@ -74,6 +75,8 @@ export class FakeNode {
   /** Cluster volumes that managers make available to the tasks. */
   readonly volumes: VolumeAssignment[] = [];
   readonly probes = quietProbes();
+  /** The node's announcements about its own endpoints. */
+  ownEndpoints: readonly AnnouncedEndpoint[] = [];
   reporter = new FakeReporter();
   agent: Agent;
   readonly #directory: string;
@@ -106,7 +109,10 @@ export class FakeNode {
       onOverrides,
       restoreReady,
     };
-    return { ...gossip, endpoints };
+    const setOwn = (own: readonly AnnouncedEndpoint[]) => {
+      this.ownEndpoints = own;
+    };
+    return { ...gossip, endpoints, setOwn };
   }
 
   #daemon(): Agent {
