@@ -37,11 +37,14 @@ export async function keepConnections(
   const opened = await until(openAll, { what: "connections to keep", timeoutMs });
   return async () => {
     const again = await send((await withRunningTask(hosts, opened)).map(patient));
-    const broken = again.filter(({ outcome }) => outcome.kind !== "answer" || !outcome.isReused);
+    const broken = again.flatMap(({ outcome, ...connection }) => {
+      const end = outcome.kind === "failure" ? outcome.error : outcome.replaced;
+      return end === undefined ? [] : [{ ...connection, end }];
+    });
     return async () =>
-      (await withRunningTask(hosts, broken)).map(({ service, client, request, outcome }) => ({
+      (await withRunningTask(hosts, broken)).map(({ service, client, request, node, end }) => ({
         expected: `${service} keeps a connection of ${client.name} at ${describeRequest(request)}`,
-        seen: outcome.kind === "failure" ? outcome.error : "it was closed",
+        seen: `${end}. Its task runs on ${node}`,
       }));
   };
 }
@@ -52,11 +55,11 @@ async function open(probes: readonly Probe[]) {
   const kept = probes.flatMap((probe) =>
     COPIES.map((copy) => ({ ...probe, request: { ...probe.request, keptAs: `${copy}` } })),
   );
-  return (await send(kept)).flatMap(({ outcome, ...probe }) =>
-    outcome.kind === "answer"
-      ? [{ ...probe, task: (JSON.parse(outcome.body) as AppAnswer).task }]
-      : [],
-  );
+  return (await send(kept)).flatMap(({ outcome, ...probe }) => {
+    if (outcome.kind !== "answer") return [];
+    const { task, node } = JSON.parse(outcome.body) as AppAnswer;
+    return [{ ...probe, task, node }];
+  });
 }
 
 function patient<Kept extends Probe>(probe: Kept): Kept {

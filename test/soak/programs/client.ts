@@ -8,7 +8,7 @@ import { once } from "node:events";
 import { rmSync } from "node:fs";
 import { Agent, createServer, get, type IncomingMessage } from "node:http";
 import { get as getSecurely } from "node:https";
-import { isIP } from "node:net";
+import { type Socket as Connection, isIP } from "node:net";
 import { json, text } from "node:stream/consumers";
 
 interface Target {
@@ -45,7 +45,8 @@ export interface Call {
 }
 
 export type Outcome =
-  | { readonly kind: "answer"; readonly body: string; readonly isReused: boolean }
+  /** `replaced` is set if a request with `keptAs` needed a new connection. It tells when the earlier one ended. */
+  | { readonly kind: "answer"; readonly body: string; readonly replaced?: string }
   /** `error` is a code such as ECONNREFUSED, or "status 503". */
   | { readonly kind: "failure"; readonly error: string };
 
@@ -53,6 +54,8 @@ export type Outcome =
 const FLOW_PAUSE_MS = 1_000;
 
 const agents = new Map<string, Agent>();
+/** When the last kept connection ended, by its key and target. */
+const ends = new Map<string, string>();
 const flows = new Map<string, Socket>();
 
 const [, , socketPath = ""] = process.argv;
@@ -100,10 +103,22 @@ async function overHttp(request: HttpRequest, signal: AbortSignal): Promise<Outc
     certificate === undefined ? get(options) : getSecurely({ ...options, ca: certificate });
   sent.on("error", () => {}); // an error after the response's head also ends its body
   const [response] = (await once(sent, "response")) as [IncomingMessage];
+  const key = `${keptAs} ${address} ${port}`;
+  const isNew = keptAs !== undefined && !sent.reusedSocket;
+  const replaced = isNew ? (ends.get(key) ?? "it was not used again") : undefined;
+  if (isNew) noteEnd(response.socket, key);
   const body = await text(response);
   if (response.statusCode !== 200)
     return { kind: "failure", error: `status ${response.statusCode}` };
-  return { kind: "answer", body, isReused: sent.reusedSocket };
+  return { kind: "answer", body, ...(replaced === undefined ? {} : { replaced }) };
+}
+
+/** The daemons' logs explain a broken connection only if its time is known. */
+function noteEnd(connection: Connection, key: string): void {
+  const { localPort } = connection;
+  connection.once("close", () => {
+    ends.set(key, `port ${localPort} was closed at ${new Date().toISOString()}`);
+  });
 }
 
 function agentOf(key: string): Agent {
@@ -117,7 +132,7 @@ async function overUdp(request: FlowRequest, signal: AbortSignal): Promise<Outco
   for (;;) {
     const [message] = (await once(flow, "message", { signal })) as [Buffer];
     // A task's greeting is empty, and no answer.
-    if (message.length > 0) return { kind: "answer", body: message.toString(), isReused: true };
+    if (message.length > 0) return { kind: "answer", body: message.toString() };
   }
 }
 
