@@ -188,6 +188,32 @@ for (const hook of ["newest", "none"] as const) {
       await survive();
     });
 
+    it("keeps drawn connections whose ports earlier connections through the returning node have used", async () => {
+      const [holder, returning] = hosts;
+      for (const address of FLOATING) {
+        const flows = flowsTo([address], PORT, 12, ["idle"]).map((flow, index) => ({
+          ...flow,
+          from: 22_000 + index,
+        }));
+        const haveEnded = async () => {
+          const family = address === FLOATING[0] ? "ipv4" : "ipv6";
+          const entries = await returning.run("conntrack", "-L", "-f", family);
+          return entries.match(/TIME_WAIT \S+ \S+ sport=220\d\d /g)?.length === flows.length;
+        };
+        await floating.moves.drawClient(returning, holder, address, async () => {
+          await clients.open(flows);
+          await clients.close();
+          await until(haveEnded, { what: "the earlier connections to end" });
+        });
+        await floating.moves.announce(holder, address);
+        await clients.open(flows);
+        await floating.moves.drawClient(returning, holder, address, () => clients.check([], 500));
+        await floating.moves.announce(holder, address);
+        await survive();
+        await clients.close();
+      }
+    });
+
     it("serves new connections while it is cut off, and resets lost ones in the end", async () => {
       const [holder, alone] = hosts;
       const address = FLOATING[hook === "none" ? 0 : 1];

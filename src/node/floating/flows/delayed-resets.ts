@@ -3,6 +3,7 @@
  * gives way. It drops them, and TCP repeats them to the real holder. A connection that is really lost still gets its reset.
  */
 import type { Timer } from "../../../base/clock.ts";
+import { listEntries, replaceEntries } from "../../../kernel/conntrack/entry-table.ts";
 import { addressTypeOf } from "../../../kernel/nft/family.ts";
 import { FLOWS_MAX } from "./messages.ts";
 import { deletion, familyOf, tableOf } from "./rules.ts";
@@ -28,9 +29,11 @@ export class DelayedResets {
   async renew(address: string): Promise<void> {
     const { clock } = this.#components;
     const end = () => void this.end(address);
+    const isFirst = !this.#removals.has(address);
     this.#removals.get(address)?.cancel();
     this.#removals.set(address, clock.timer("delayed resets", LIFETIME_S * 1_000, end));
     await this.#run(address, renewal(address));
+    if (isFirst) await this.#forgetClosed(address);
   }
 
   /** Never rejects. */
@@ -42,6 +45,21 @@ export class DelayedResets {
 
   async stop(): Promise<void> {
     for (const address of this.#removals.keys()) await this.end(address);
+  }
+
+  /**
+   * A client may use the port of a closed connection again at the real holder. The old entry would make that connection's
+   * packets look known here, and send them to a task that resets them.
+   */
+  async #forgetClosed(address: string): Promise<void> {
+    try {
+      const closed = (await listEntries(address)).filter(
+        ({ server, phase }) => server.address === address && phase === "closed",
+      );
+      await replaceEntries(closed.map((entry) => ({ remove: [entry] })));
+    } catch (error) {
+      this.#components.log.warn("cannot forget the closed connections", { address, error });
+    }
   }
 
   async #run(address: string, transaction: string): Promise<void> {
