@@ -108,6 +108,9 @@ async function listenAt(host: Host, port: number): Promise<Service> {
 
 /** The host holds the floating addresses on its side of the cut. Connections to the other holders have to survive its return. */
 async function cutOff(life: Life, host: Host, beforeReturn?: typeof drawClient): Promise<void> {
+  // The manual allows the reset of a drawn connection if it has the port of one that was open at the cut.
+  if (beforeReturn !== undefined)
+    await life.checks.surroundings.lan.call({ requests: [], close: "connections" });
   const kept = await life.cluster.outage("host dies", host, async (stranded) => {
     await host.loss(100);
     await pause(CUT_MS);
