@@ -34,19 +34,33 @@ export async function keepConnections(
     return connections;
   };
   // During a cut, a floating address may still be on its way to another node.
-  const opened = await until(openAll, { what: "connections to keep", timeoutMs });
+  const opened = withOwnPort(await until(openAll, { what: "connections to keep", timeoutMs }));
   return async () => {
     const again = await send((await withRunningTask(hosts, opened)).map(patient));
     const broken = again.flatMap(({ outcome, ...connection }) => {
-      const end = outcome.kind === "failure" ? outcome.error : outcome.replaced;
-      return end === undefined ? [] : [{ ...connection, end }];
+      if (outcome.kind === "failure") return [{ ...connection, end: outcome.error }];
+      if (outcome.opened === undefined) return [];
+      return [{ ...connection, end: `closed at ${outcome.opened.closedAt ?? "an unknown time"}` }];
     });
     return async () =>
-      (await withRunningTask(hosts, broken)).map(({ service, client, request, node, end }) => ({
-        expected: `${service} keeps a connection of ${client.name} at ${describeRequest(request)}`,
-        seen: `${end}. Its task runs on ${node}`,
-      }));
+      (await withRunningTask(hosts, broken)).map(
+        ({ service, client, request, node, localPort, end }) => ({
+          expected: `${service} keeps a connection of ${client.name} at ${describeRequest(request)}`,
+          seen: `${end}. It led from port ${localPort} to a task on ${node}`,
+        }),
+      );
   };
+}
+
+/**
+ * Leaves out the connections that reach one task from the same source port, at different addresses. The manual says that a
+ * move of a floating address can break them, and the soak's client has few ports.
+ */
+export function withOwnPort<
+  Connection extends Pick<Probe, "client"> & { task: string; localPort: number | undefined },
+>(connections: readonly Connection[]): readonly Connection[] {
+  const keyOf = ({ client, localPort, task }: Connection) => `${client.name} ${localPort} ${task}`;
+  return [...Map.groupBy(connections, keyOf).values()].filter(({ length }) => length === 1).flat();
 }
 
 async function open(probes: readonly Probe[]) {
@@ -58,7 +72,7 @@ async function open(probes: readonly Probe[]) {
   return (await send(kept)).flatMap(({ outcome, ...probe }) => {
     if (outcome.kind !== "answer") return [];
     const { task, node } = JSON.parse(outcome.body) as AppAnswer;
-    return [{ ...probe, task, node }];
+    return [{ ...probe, task, node, localPort: outcome.opened?.localPort }];
   });
 }
 

@@ -44,9 +44,15 @@ export interface Call {
   readonly close?: "connections" | "flows";
 }
 
+interface Opened {
+  readonly localPort: number;
+  /** When the connection before it was closed. The daemons' logs explain a broken connection only if its time is known. */
+  readonly closedAt: string | undefined;
+}
+
 export type Outcome =
-  /** `replaced` is set if a request with `keptAs` needed a new connection. It tells when the earlier one ended. */
-  | { readonly kind: "answer"; readonly body: string; readonly replaced?: string }
+  /** `opened` is set if a request with `keptAs` has needed a new connection. */
+  | { readonly kind: "answer"; readonly body: string; readonly opened?: Opened }
   /** `error` is a code such as ECONNREFUSED, or "status 503". */
   | { readonly kind: "failure"; readonly error: string };
 
@@ -54,8 +60,8 @@ export type Outcome =
 const FLOW_PAUSE_MS = 1_000;
 
 const agents = new Map<string, Agent>();
-/** When the last kept connection ended, by its key and target. */
-const ends = new Map<string, string>();
+/** When the last kept connection was closed, by its key and target. */
+const closings = new Map<string, string>();
 const flows = new Map<string, Socket>();
 
 const [, , socketPath = ""] = process.argv;
@@ -103,22 +109,19 @@ async function overHttp(request: HttpRequest, signal: AbortSignal): Promise<Outc
     certificate === undefined ? get(options) : getSecurely({ ...options, ca: certificate });
   sent.on("error", () => {}); // an error after the response's head also ends its body
   const [response] = (await once(sent, "response")) as [IncomingMessage];
-  const key = `${keptAs} ${address} ${port}`;
   const isNew = keptAs !== undefined && !sent.reusedSocket;
-  const replaced = isNew ? (ends.get(key) ?? "it was not used again") : undefined;
-  if (isNew) noteEnd(response.socket, key);
+  const opened = isNew && { opened: watch(response.socket, `${keptAs} ${address} ${port}`) };
   const body = await text(response);
   if (response.statusCode !== 200)
     return { kind: "failure", error: `status ${response.statusCode}` };
-  return { kind: "answer", body, ...(replaced === undefined ? {} : { replaced }) };
+  return { kind: "answer", body, ...opened };
 }
 
-/** The daemons' logs explain a broken connection only if its time is known. */
-function noteEnd(connection: Connection, key: string): void {
-  const { localPort } = connection;
-  connection.once("close", () => {
-    ends.set(key, `port ${localPort} was closed at ${new Date().toISOString()}`);
-  });
+function watch(connection: Connection, key: string): Opened {
+  const closedAt = closings.get(key);
+  closings.delete(key);
+  connection.once("close", () => closings.set(key, new Date().toISOString()));
+  return { localPort: connection.localPort ?? 0, closedAt };
 }
 
 function agentOf(key: string): Agent {
