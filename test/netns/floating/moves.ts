@@ -115,6 +115,18 @@ export class Moves {
     await this.#lab.setConnected(host, true);
   }
 
+  /** The host has the address and the client while `work` runs. It releases nothing, so no timer deletes its entries. */
+  async serveBriefly(host: Host, address: string, work: () => Promise<unknown>): Promise<void> {
+    await host.handover({ step: "take", move: { address, from: undefined, isPlanned: false } });
+    await this.hold(host, address);
+    await host.handover({ step: "held" });
+    try {
+      await work();
+    } finally {
+      await host.run("ip", "address", "delete", cidrOf(address), "dev", "eth0");
+    }
+  }
+
   /** The host was cut off, and has the address too. It draws the client while `work` runs, and then gives way. */
   async drawClient(
     host: Host,

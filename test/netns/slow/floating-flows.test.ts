@@ -195,18 +195,20 @@ for (const hook of ["newest", "none"] as const) {
           ...flow,
           from: 22_000 + index,
         }));
-        const haveEnded = async () => {
+        const closedEntries = (count: number) => async () => {
           const family = address === FLOATING[0] ? "ipv4" : "ipv6";
           const entries = await returning.run("conntrack", "-L", "-f", family);
-          return entries.match(/TIME_WAIT \S+ \S+ sport=220\d\d /g)?.length === flows.length;
+          return (entries.match(/TIME_WAIT \S+ \S+ sport=220\d\d /g) ?? []).length === count;
         };
-        await floating.moves.drawClient(returning, holder, address, async () => {
+        await floating.moves.serveBriefly(returning, address, async () => {
           await clients.open(flows);
           await clients.close();
-          await until(haveEnded, { what: "the earlier connections to end" });
+          await until(closedEntries(flows.length), { what: "the earlier connections to end" });
         });
         await floating.moves.announce(holder, address);
         await clients.open(flows);
+        await returning.handover({ step: "delay-resets", address });
+        await until(closedEntries(0), { what: "the deletion of their entries" });
         await floating.moves.drawClient(returning, holder, address, () => clients.check([], 500));
         await floating.moves.announce(holder, address);
         await survive();

@@ -3,6 +3,7 @@
  * gives way. It drops them, and TCP repeats them to the real holder. A connection that is really lost still gets its reset.
  */
 import type { Timer } from "../../../base/clock.ts";
+import { Serial } from "../../../base/serial.ts";
 import { listEntries, replaceEntries } from "../../../kernel/conntrack/entry-table.ts";
 import { addressTypeOf } from "../../../kernel/nft/family.ts";
 import { FLOWS_MAX } from "./messages.ts";
@@ -20,6 +21,7 @@ export class DelayedResets {
   readonly #components: TablesComponents;
   /** By address. */
   readonly #removals = new Map<string, Timer>();
+  readonly #forgetting = new Serial();
 
   constructor(components: TablesComponents) {
     this.#components = components;
@@ -33,7 +35,8 @@ export class DelayedResets {
     this.#removals.get(address)?.cancel();
     this.#removals.set(address, clock.timer("delayed resets", LIFETIME_S * 1_000, end));
     await this.#run(address, renewal(address));
-    if (isFirst) await this.#forgetClosed(address);
+    // A takeover waits for the rules. It must not wait for a list of conntrack's whole table.
+    if (isFirst) void this.#forgetting.run(() => this.#forgetClosed(address));
   }
 
   /** Never rejects. */
@@ -45,11 +48,13 @@ export class DelayedResets {
 
   async stop(): Promise<void> {
     for (const address of this.#removals.keys()) await this.end(address);
+    await this.#forgetting.idle();
   }
 
   /**
    * A client may use the port of a closed connection again at the real holder. The old entry would make that connection's
-   * packets look known here, and send them to a task that resets them.
+   * packets look known here, and send them to a task that resets them. Renewals do not repeat this, because a node can stay
+   * in a minority for days.
    */
   async #forgetClosed(address: string): Promise<void> {
     try {
