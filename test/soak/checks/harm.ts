@@ -64,9 +64,11 @@ export function harmFaults(
 ): readonly Fault[] {
   const isLate = ({ service, tookMs }: Harm) =>
     tookMs > (service === interrupted ? SUCCESSOR_MS : DEAD_NODE_MS) * slowness;
+  const isAllowedBy = (outage: Outage, harm: Harm) =>
+    mayBegin(harm, outage, slowness) && !lastsTooLong(harm, outage, slowness);
   const excess = harms
     .filter((harm) => harm.error !== undefined || isLate(harm))
-    .filter((harm) => !outages.some((outage) => isAllowed(harm, outage, slowness)));
+    .filter((harm) => !outages.some((outage) => isAllowedBy(outage, harm)));
   const byClient = Map.groupBy(excess, ({ load, entry }) => `${load} at ${entry}`);
   return [...byClient].map(([client, own]) =>
     breach(
@@ -76,10 +78,10 @@ export function harmFaults(
   );
 }
 
-function isAllowed(harm: Harm, outage: Outage, slowness: number): boolean {
+function mayBegin(harm: Harm, outage: Outage, slowness: number): boolean {
   const { isHostAway, others }: Limits = LIMITS[outage.kind];
   const beganBy = (time: number, limitMs: number) => harm.at <= time + limitMs * slowness;
-  const endedBy = harm.at + harm.tookMs + (harm.url.startsWith("tcp:") ? STREAM_MS_MAX : 0);
+  const endedBy = harm.at + harm.tookMs + openMsOf(harm);
   if (endedBy < outage.from) return false;
   if (isHostAway && harm.entry === outage.host) {
     // A host that has booted refuses clients until it has the mesh. It must not let them hang.
@@ -94,9 +96,34 @@ function isAllowed(harm: Harm, outage: Outage, slowness: number): boolean {
   return others !== undefined && beganBy(lostAt, others.ms);
 }
 
+/** A load's client sends nothing else while a request hangs, so no later request would show a long outage. */
+function lastsTooLong(harm: Harm, outage: Outage, slowness: number): boolean {
+  const delayMs = DEAD_NODE_MS * slowness;
+  const wasLateBefore = harm.at + openMsOf(harm) + delayMs < outage.from;
+  if (wasLateBefore) return true;
+  // Nothing tells a waiting client that its entry node has lost the connection.
+  const hasLostEntry =
+    LIMITS[outage.kind].isHostAway && harm.entry === outage.host && harm.at <= outage.to;
+  if (hasLostEntry || isToTaskAddress(harm)) return false;
+  const recoveryMs = outage.stranded.includes(harm.service)
+    ? REJOIN_MS + REPLACED_MS
+    : DEAD_NODE_MS;
+  const waitMs = Math.max(0, outage.to + recoveryMs * slowness - harm.at);
+  // TCP doubles its pauses, so the next retransmission can take as long as the wait before it.
+  return harm.tookMs > 2 * waitMs + delayMs;
+}
+
 /** A living host resets the connections of an ended task. That reaches no client of UDP, or of a task's own address. */
-function isHanging({ error, url }: Harm): boolean {
-  return error === "timeout" && !url.startsWith("udp:") && !url.includes("//tasks.");
+function isHanging(harm: Harm): boolean {
+  return harm.error === "timeout" && !harm.url.startsWith("udp:") && !isToTaskAddress(harm);
+}
+
+function isToTaskAddress({ url }: Harm): boolean {
+  return url.includes("//tasks.");
+}
+
+function openMsOf({ url }: Harm): number {
+  return url.startsWith("tcp:") ? STREAM_MS_MAX : 0;
 }
 
 function describe({ at, error = "an answer", tookMs }: Harm, outages: readonly Outage[]): string {

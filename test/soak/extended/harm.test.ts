@@ -5,6 +5,7 @@ import { type Harm, harmFaults, type OutageKind } from "../checks/harm.ts";
 const REQUEST = { load: "http", service: "web", url: "http://web/", entry: "n1", tookMs: 1, at: 0 };
 const [RESET, REFUSED] = [{ error: "ECONNRESET" }, { error: "ECONNREFUSED" }];
 const HANGING = { error: "timeout", tookMs: 15_000 };
+const LONG_HANG = { ...HANGING, tookMs: 30_000 };
 
 /** n2 fails from 0 to 10 s, and has all tasks of `single`. */
 const CASES: readonly (readonly [OutageKind, string, boolean, Partial<Harm>])[] = [
@@ -19,6 +20,12 @@ const CASES: readonly (readonly [OutageKind, string, boolean, Partial<Harm>])[] 
   ["host dies", "a time-out after its boot", false, { ...HANGING, entry: "n2", at: 15_000 }],
   ["host dies", "an only task's gap of 8 s", true, { ...REFUSED, service: "single", at: 8_000 }],
   ["host dies", "an only task's gap of 12 s", false, { ...REFUSED, service: "single", at: 12_000 }],
+  ["host dies", "a wait until its return", true, { tookMs: 13_000, at: 1_000 }],
+  ["host dies", "a hang of 30 s at another node", false, { ...LONG_HANG, at: 1_000 }],
+  ["host dies", "a hang of 30 s after its boot", false, { ...LONG_HANG, entry: "n2", at: 11_000 }],
+  ["host dies", "a hang of 30 s at the dead host", true, { ...LONG_HANG, entry: "n2" }],
+  ["host dies", "a hang that began 9 s before it", false, { ...HANGING, at: -9_000 }],
+  ["tasks end", "an answer after 30 s", false, { tookMs: 30_000, at: 9_000 }],
   ["host shuts down", "a reset at another node", false, RESET],
   ["tasks end", "a reset meanwhile", true, { ...RESET, at: 9_000 }],
   ["tasks end", "a time-out meanwhile", false, { ...HANGING, at: 9_000 }],
