@@ -109,7 +109,12 @@ export class Checks {
       const isLasting = client === lan || !this.#stacks.addresses.includes(request.address);
       return isLasting && answer !== undefined && isAtPort && isSelected(request.address);
     });
-    return keepConnections(hosts, probes, stranded, timeoutMs);
+    return keepConnections(
+      hosts,
+      probes,
+      { floating: this.#stacks.addresses, stranded },
+      timeoutMs,
+    );
   }
 
   async #tryClosedWays(from: Client): Promise<readonly Fault[]> {

@@ -22,19 +22,19 @@ const REUSE_MS = 20_000;
 export async function keepConnections(
   hosts: readonly Host[],
   probes: readonly Probe[],
-  stranded: readonly string[],
+  { floating, stranded }: Record<"floating" | "stranded", readonly string[]>,
   timeoutMs = OPEN_MS,
 ): Promise<() => Promise<Look>> {
   const due = probes.filter(({ service }) => !stranded.includes(service));
   const openAll = async () => {
-    const connections = await open(probes);
+    const connections = withoutPortClashes(await open(probes), floating);
     const reached = new Set(connections.map(({ request }) => request.address));
     for (const { request } of due)
       assert.ok(reached.has(request.address), `${request.address} does not answer`);
     return connections;
   };
   // During a cut, a floating address may still be on its way to another node.
-  const opened = withOwnPort(await until(openAll, { what: "connections to keep", timeoutMs }));
+  const opened = await until(openAll, { what: "connections to keep", timeoutMs });
   return async () => {
     const again = await send((await withRunningTask(hosts, opened)).map(patient));
     const broken = again.flatMap(({ outcome, ...connection }) => {
@@ -46,21 +46,30 @@ export async function keepConnections(
       (await withRunningTask(hosts, broken)).map(
         ({ service, client, request, node, localPort, end }) => ({
           expected: `${service} keeps a connection of ${client.name} at ${describeRequest(request)}`,
-          seen: `${end}. It led from port ${localPort} to a task on ${node}`,
+          seen: `${end}. Source port ${localPort}, task on ${node}`,
         }),
       );
   };
 }
 
+interface Opened extends Pick<Probe, "client" | "request"> {
+  readonly task: string;
+  readonly localPort: number | undefined;
+}
+
 /**
- * Leaves out the connections that reach one task from the same source port, at different addresses. The manual says that a
- * move of a floating address can break them, and the soak's client has few ports.
+ * Leaves out a connection to a floating address if another one reaches the same task from the same source port. The manual
+ * says that a move can break it, and the soak's client has few ports.
  */
-export function withOwnPort<
-  Connection extends Pick<Probe, "client"> & { task: string; localPort: number | undefined },
->(connections: readonly Connection[]): readonly Connection[] {
-  const keyOf = ({ client, localPort, task }: Connection) => `${client.name} ${localPort} ${task}`;
-  return [...Map.groupBy(connections, keyOf).values()].filter(({ length }) => length === 1).flat();
+export function withoutPortClashes<Connection extends Opened>(
+  connections: readonly Connection[],
+  floating: readonly string[],
+): readonly Connection[] {
+  const keyOf = ({ client, localPort, task }: Opened) => `${client.name} ${localPort} ${task}`;
+  const alike = Map.groupBy(connections, keyOf);
+  return connections.filter(
+    (one) => !floating.includes(one.request.address) || alike.get(keyOf(one))?.length === 1,
+  );
 }
 
 async function open(probes: readonly Probe[]) {

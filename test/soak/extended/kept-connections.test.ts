@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { keepConnections, withOwnPort } from "../checks/kept-connections.ts";
+import { keepConnections, withoutPortClashes } from "../checks/kept-connections.ts";
 import type { Probe } from "../checks/probes.ts";
 import type { Call } from "../programs/client.ts";
 
@@ -17,17 +17,26 @@ const PROBES = Object.entries(ADDRESSES).map(
 );
 
 test("the check fails for an address at which no connection opens", async () => {
-  await assert.rejects(keepConnections([], PROBES, [], 0), /192\.0\.2\.2 does not answer/);
+  await assert.rejects(
+    keepConnections([], PROBES, { floating: [], stranded: [] }, 0),
+    /192\.0\.2\.2 does not answer/,
+  );
 });
 
 test("a service whose tasks are all cut off need not answer", async () => {
-  await assert.doesNotReject(keepConnections([], PROBES, ["silent"], 0));
+  await assert.doesNotReject(
+    keepConnections([], PROBES, { floating: [], stranded: ["silent"] }, 0),
+  );
 });
 
-test("only a connection that shares its client, port and task with another is not judged", () => {
-  const connection = (name: string, localPort: number, task: string) =>
-    ({ client: { name } as Probe["client"], localPort, task }) as const;
-  const shared = [connection("c1", 1, "a"), connection("c1", 1, "a")];
-  const own = [connection("c1", 1, "b"), connection("c1", 2, "a"), connection("n1", 1, "a")];
-  assert.deepEqual(withOwnPort([...shared, ...own]), own);
+test("the check ignores only a connection to a floating address that shares its port and task", () => {
+  const connection = (address: string, localPort: number, task: string) => ({
+    ...({ client: { name: "c1" }, request: { address } } as Probe),
+    localPort,
+    task,
+  });
+  const atNodes = [connection("n1", 1, "a"), connection("n2", 1, "a")];
+  const judged = [...atNodes, connection("floating", 1, "b"), connection("floating", 2, "a")];
+  const all = [connection("floating", 1, "a"), ...judged];
+  assert.deepEqual(withoutPortClashes(all, ["floating"]), judged);
 });
