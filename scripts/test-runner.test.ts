@@ -61,12 +61,14 @@ const RUNNERS = {
 
 for (const [name, argv] of Object.entries(RUNNERS)) {
   test(`${name} fails on a skip, unless its reason is listed`, () => {
-    const statusAfter = (call: string, reason: string) => {
-      const files = { a: `${PASSES} ${call}("skips", { skip: "${reason}" }, () => {});` };
+    const statusAfter = (call: string, reason: string, option = "skip") => {
+      const files = { a: `${PASSES} ${call}("skips", { ${option}: "${reason}" }, () => {});` };
       return runNode(files, argv, { WEFT_STRICT_SKIPS: "1" }).status;
     };
     assert.equal(statusAfter("test", "the download failed"), 1);
     assert.equal(statusAfter("test.describe", "the download failed"), 1);
+    assert.equal(statusAfter("test", ""), 1);
+    assert.equal(statusAfter("test", "later", "todo"), 1);
     assert.equal(statusAfter("test", "this kernel has no SCTP"), 0);
   });
 }

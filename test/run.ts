@@ -10,7 +10,7 @@ import { run } from "node:test";
 import { spec } from "node:test/reporters";
 import { systemClock, within } from "../src/base/clock.ts";
 import { messageOf } from "../src/base/errors.ts";
-import { isForbiddenSkip } from "./support/allowed-skips.ts";
+import { isForbiddenSkip, skipReasonOf } from "./support/allowed-skips.ts";
 import { killRunOf } from "./support/overdue.ts";
 import {
   add,
@@ -319,9 +319,9 @@ async function runFile(pool: Pool, file: string): Promise<void> {
       );
   });
   const forbiddenSkips: string[] = [];
-  events.on("test:pass", ({ name, skip }) => {
-    if (skip === undefined || skip === false) return;
-    const reason = skip === true || skip === "" ? "no reason given" : skip;
+  events.on("test:pass", ({ name, ...marks }) => {
+    const reason = skipReasonOf(marks);
+    if (reason === undefined) return;
     const skips = suiteOf.get(file)?.skips;
     skips?.set(reason, (skips.get(reason) ?? 0) + 1);
     if (isForbiddenSkip(reason))

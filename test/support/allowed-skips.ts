@@ -16,3 +16,14 @@ const ALLOWED: Readonly<Record<string, string>> = {
 export function isForbiddenSkip(reason: string): boolean {
   return process.env["WEFT_STRICT_SKIPS"] === "1" && !Object.hasOwn(ALLOWED, reason);
 }
+
+type Mark = string | boolean | undefined;
+
+/** Undefined for a test that counts. A test with `todo` does not, because it may fail. */
+export function skipReasonOf(test: {
+  readonly skip?: Mark;
+  readonly todo?: Mark;
+}): string | undefined {
+  const mark = [test.skip, test.todo].find((one) => one !== undefined && one !== false);
+  return mark === true || mark === "" ? "no reason given" : mark;
+}
