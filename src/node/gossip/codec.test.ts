@@ -293,6 +293,17 @@ test("a new key first decrypts, then encrypts, then the old one is removed; a ri
   assert.equal(one.keys.length, GOSSIP_KEYS_MAX);
 });
 
+test("a member with a key refuses an unencrypted stream, also a compressed one", () => {
+  const types = [0, 2_000].map((size) => {
+    const user = Buffer.alloc(size);
+    const plain = encodeStream({ kind: "pushPull", join: true, members: [], user }, undefined);
+    const decoder = new StreamDecoder(new Keyring(Buffer.alloc(16)));
+    assert.throws(() => decoder.push(plain), DecryptionError);
+    return plain[0];
+  });
+  assert.deepEqual(types, [MESSAGE_TYPE.pushPull, MESSAGE_TYPE.compress]);
+});
+
 test("the older, padded form of encryption is decoded, and wrong padding is refused", () => {
   const key = Buffer.alloc(16, 7);
   const encrypt = (plain: Buffer) => {

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 import { test } from "node:test";
 import { OpenFiles } from "./open-files.ts";
-import { ProxiedConnections } from "./tcp-port.ts";
+import { adoptTCP, bindTCP, ProxiedConnections } from "./tcp-port.ts";
 import { proxyConnection } from "./userspace-proxy.ts";
 
 /** A server at 127.0.0.1 and a client that reaches it through the proxy. */
@@ -138,6 +138,24 @@ test("many idle connections to one port do not block another port", async () => 
   await over;
   for (const one of [busy, other, front]) one.close();
 });
+
+for (const origin of ["bound", "adopted"])
+  test(`a client of the ${origin} port gets its answer after it has closed its own side`, async (t) => {
+    const server = await listener();
+    t.after(() => server.close());
+    const port = portOf(server);
+    const proxied = new ProxiedConnections(new OpenFiles());
+    const adopt = async () => {
+      const earlier = createServer().listen(port, "::1");
+      await once(earlier, "listening");
+      return adoptTCP(port, earlier, proxied);
+    };
+    const bound = await (origin === "bound" ? bindTCP(port, "::1", proxied) : adopt());
+    t.after(() => bound.close());
+    server.on("connection", (socket) => socket.resume().once("end", () => socket.end("answer")));
+    const client = connect({ host: "::1", port, allowHalfOpen: true }).end("question");
+    assert.equal(await textOf(client), "answer");
+  });
 
 /** Whether the socket accepted the data before the system's buffers were full. */
 async function writes(socket: Socket, chunk: Buffer): Promise<boolean> {
