@@ -4,7 +4,7 @@ import type { TaskID } from "../../../base/ids.ts";
 import { withoutPrefixLength } from "../../../base/net/ip-address.ts";
 import { isTaskStateAtLeast, type Network, type Task } from "../../../shared/cluster/objects.ts";
 import { awaitsNode } from "../../../shared/cluster/tasks/failover.ts";
-import { isOver } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { MeshTable } from "../../../shared/mesh/mesh-table.ts";
 import { mustStop } from "../../../shared/protocol/assignment.ts";
 import type { Snapshot } from "../../store/store.ts";
@@ -61,20 +61,27 @@ function ingressAddressOf(snapshot: Snapshot, task: Task): string | undefined {
 /**
  * Addresses to probe for a node's running tasks and its users' containers. Tasks without a published port are unreachable
  * from outside, so their host's address is probed. The same applies to a node without tasks, since its kernel still
- * forwards clients to other nodes.
+ * forwards clients to other nodes. It also applies while a node's last tasks stop, because their end is no failure.
  */
 export function runningEndpoints(snapshot: Snapshot, nodeID: string): readonly ProbeTarget[] {
-  const host = snapshot.get("node", nodeID)?.ingressAddress;
+  const node = snapshot.get("node", nodeID);
+  const host = node?.ingressAddress;
   const target = (taskID: TaskID, address: string | undefined): readonly ProbeTarget[] =>
     address === undefined ? [] : [{ taskID, address }];
-  const tasks = readableTasksOfNode(snapshot, nodeID)
-    .filter(({ status }) => status.state === "running")
-    .flatMap((task) => target(task.id, ingressAddressOf(snapshot, task) ?? host));
+  const running = readableTasksOfNode(snapshot, nodeID).filter(
+    ({ status }) => status.state === "running",
+  );
+  const tasks = running.flatMap((task) =>
+    target(task.id, ingressAddressOf(snapshot, task) ?? host),
+  );
   const containers = attachmentsOfNode(snapshot, nodeID).flatMap(({ id }) =>
     target(asEndpoint(id), host),
   );
   const all = [...tasks, ...containers];
-  return all.length > 0 ? all : target(nodeID as TaskID, host);
+  // If the node is down, its tasks are unwanted because of that failure. An answer of the host must not revive it.
+  const isEmptying =
+    node?.status.state !== "down" && containers.length === 0 && !running.some(isWanted);
+  return all.length === 0 || isEmptying ? [...all, ...target(nodeID as TaskID, host)] : all;
 }
 
 /** Whether tasks wait for the node before they are replaced. */

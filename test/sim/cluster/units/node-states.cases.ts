@@ -9,8 +9,9 @@ import { restartSlowly } from "../faults/engines.ts";
 import { swap } from "../faults/hosts.ts";
 import type { SimNode } from "../node.ts";
 import { floatingAddress } from "../operations/floating.ts";
+import { setAvailability } from "../operations/nodes.ts";
 import { create } from "../operations/services.ts";
-import { NETWORK } from "../operations/specs.ts";
+import { NETWORK, webSpec } from "../operations/specs.ts";
 import { allArrivals } from "../packets.ts";
 import type { Stage } from "../run.ts";
 import { scenario } from "../scenario.ts";
@@ -239,6 +240,35 @@ scenario(
     daemon?.pause();
     services.post(15_000, () => void keeper.answerProbes(undefined));
     await unharmed(scene);
+  },
+);
+
+scenario(
+  "a node without a daemon is not down when its last task stops, but when its host dies",
+  { nodes: 3, managers: 1 },
+  async ({ cluster, random, converge }) => {
+    await converge();
+    await create(cluster, random, webSpec(3, "slow:latest"));
+    await converge();
+    const [leader, node] = cluster.nodes as [SimNode, SimNode];
+    const [program] = node.engine.programs.values();
+    const state = async () =>
+      (await cluster.ask<{ Status: { State: string } }>(leader, "GET", `/nodes/${node.nodeID}`))
+        .Status.State;
+    await setAvailability(cluster, random, node, "drain");
+    const isServing = () => (program?.isListening === false ? undefined : "the task serves");
+    assert.equal(await cluster.until(30_000, isServing), undefined);
+    node.daemon?.kill();
+    assert.equal(node.engine.programs.size, 1, "the task outlasts the daemon");
+    // Other tasks would stop without waiting for a node that is down, although its kernel sends them clients.
+    for (let ms = 0; ms < 20_000; ms += 200) {
+      assert.notEqual(await state(), "down", `after ${ms} ms`);
+      await cluster.world.sleep(200);
+    }
+    assert.deepEqual([node.engine.programs.size, await state()], [0, "unknown"]);
+    node.powerOff();
+    await cluster.world.sleep(3_000);
+    assert.equal(await state(), "down");
   },
 );
 
