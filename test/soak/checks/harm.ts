@@ -101,7 +101,7 @@ function lastsTooLong(harm: Harm, outage: Outage, slowness: number): boolean {
   const delayMs = DEAD_NODE_MS * slowness;
   const wasLateBefore = harm.at + openMsOf(harm) + delayMs < outage.from;
   if (wasLateBefore) return true;
-  // Nothing tells a waiting client that its entry node has lost the connection.
+  // A waiting client gets no reset from an entry node that has lost the connection.
   const hasLostEntry =
     LIMITS[outage.kind].isHostAway && harm.entry === outage.host && harm.at <= outage.to;
   if (hasLostEntry || isToTaskAddress(harm)) return false;
