@@ -214,6 +214,24 @@ describe("a task on its node", () => {
     assert.equal(node.reporter.statesOf("t2").at(-1), "complete");
   });
 
+  it("whose container was restarted before its end was seen is stopped, and has failed", async () => {
+    const node = await makeNode().start();
+    node.agent.onMesh(makeMesh(1));
+    await node.assign(makeTask("t1"), makeTask("t2"));
+    await node.agent.stop();
+    node.runtime.restart("t1");
+    await node.restart();
+    node.agent.onMesh(makeMesh(2));
+    await node.assign(makeTask("t1"), makeTask("t2"));
+    node.runtime.restart("t2");
+    await node.settle();
+    for (const taskID of ["t1", "t2"]) {
+      const last = node.reporter.statuses.findLast((one) => one.taskID === taskID)?.status;
+      const seen = [last?.state, last?.interrupted, node.phaseOf(taskID)];
+      assert.deepEqual(seen, ["failed", true, "exited"], taskID);
+    }
+  });
+
   it("that its runtime stopped while the runtime did not answer has failed", async () => {
     const node = await makeNode().start();
     node.agent.onMesh(makeMesh(1));

@@ -421,6 +421,7 @@ export class TaskMachine {
 
   #view(container: ContainerState | undefined): Omit<TaskView, keyof Waits> {
     const isInterrupted = container !== undefined && this.#components.interruptions.has(container);
+    const [reportedPid, pid] = [this.#status.containerStatus?.pid, container?.pid];
     return {
       state: this.#status.state,
       desired: this.task.desiredState,
@@ -428,6 +429,7 @@ export class TaskMachine {
       container,
       stopCause: this.#stopCause ?? (isInterrupted ? "signal" : undefined),
       isJob: this.task.jobIteration !== undefined,
+      isRestarted: reportedPid !== undefined && pid !== undefined && pid !== reportedPid,
       // A stopping Engine removes the link before it shows the container as exited.
       cutOff: this.#hasLostLink() && !this.#isEnding(),
       reachable: this.#isReachable(),

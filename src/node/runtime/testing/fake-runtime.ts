@@ -332,6 +332,16 @@ export class FakeRuntime implements Runtime {
     if (container !== undefined) this.#end(container, exitCode);
   }
 
+  /** `docker restart`, which ends before the next inspection. */
+  restart(taskID: string): void {
+    const container = this.containerOf(taskID);
+    if (container?.state.pid === undefined) return;
+    this.#emit(container, "signal", "15");
+    this.#emit(container, "die");
+    container.state = { ...container.state, pid: container.state.pid + 1 };
+    this.#emit(container, "start");
+  }
+
   /** The container gets a signal from outside, and may not end. */
   signal(taskID: string, signal = "15"): void {
     const container = this.containerOf(taskID);
