@@ -75,7 +75,11 @@ export async function soak(
   await using loads = await Loads.start(cluster, hasServices ? {} : LIGHT_LOAD);
   const results: SoakResult[] = [];
   const run = async (operation: Operation) => {
-    const result = await runOne(cluster, loads, life?.checked(operation) ?? operation);
+    const checked = life?.checked(operation) ?? operation;
+    const result = await runOne(cluster, loads, checked).catch((error: unknown) => {
+      say([`"${operation.name}" has failed. The daemons' logs are in ${saveLogs(cluster, seed)}`]);
+      throw error;
+    });
     const harms = harmsOf(cluster, result.spans);
     const outages = cluster.outagesSince(Math.min(result.startedAt, ...harms.map(({ at }) => at)));
     const excess = harmFaults(harms, outages, slowness, operation.interrupted);
