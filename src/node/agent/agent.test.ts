@@ -232,6 +232,19 @@ describe("a task on its node", () => {
     }
   });
 
+  it("whose container was restarted while it started is stopped, and never counts as running", async () => {
+    const node = await makeNode().start();
+    node.agent.onMesh(makeMesh(1));
+    node.programs.set("t1", { health: "starting" });
+    await node.assign(makeTask("t1"));
+    node.runtime.restart("t1");
+    node.runtime.setHealth("t1", "healthy");
+    await node.settle();
+    assert.deepEqual(node.reporter.statesOf("t1").slice(-2), ["starting", "failed"]);
+    assert.equal(node.reporter.statuses.at(-1)?.status.interrupted, true);
+    assert.equal(node.phaseOf("t1"), "exited");
+  });
+
   it("that its runtime stopped while the runtime did not answer has failed", async () => {
     const node = await makeNode().start();
     node.agent.onMesh(makeMesh(1));

@@ -38,7 +38,7 @@ export interface TaskView {
   readonly unhealthy: boolean;
   /** The task is unhealthy, and nodes may still forward connections to it. Managers report when none does. */
   readonly hiding: boolean;
-  /** The container has another first process than the one that the task has reported. */
+  /** The container has another first process than at the task's start. */
   readonly isRestarted: boolean;
   /** The task's link was deleted. */
   readonly cutOff: boolean;
@@ -94,6 +94,8 @@ export function nextStep(view: TaskView): TaskStep {
     if (container === undefined) return { kind: "prepare" };
     return { kind: "report", state: "ready", message: "prepared" };
   }
+  // `docker restart` can be faster than an inspection. The task has ended with its first process all the same.
+  if (runs && view.isRestarted) return { kind: "stop" };
   if (state === "starting") return nextWhileStarting(view);
   if (state === "running") return nextWhileRunning(view);
   return nextBeforeStart(view);
@@ -131,8 +133,6 @@ function nextWhileRunning(view: TaskView): TaskStep {
     return { kind: "report", state: "failed", err: DESTROYED };
   }
   if (container.phase === "exited") return ended(view, container);
-  // `docker restart` can be faster than an inspection. The task has ended with its first process all the same.
-  if (view.isRestarted) return { kind: "stop" };
   // Reported before the container is stopped, so that nodes stop forwarding to it.
   if (view.cutOff) return { kind: "report", state: "failed", err: CUT_OFF };
   // An unhealthy task stays so. If a later check succeeded, the task would be left running without clients.

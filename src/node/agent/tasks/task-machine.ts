@@ -104,9 +104,9 @@ export class TaskMachine {
   readonly #ranBefore: boolean;
   /** The container at the last inspection. */
   #seen: ContainerState | undefined;
-  /** The container's first process when the kernel last began to record its responses. A restart has another one. */
-  #observedPid: number | undefined;
-  #observing = Promise.resolve();
+  /** The container's first process at the task's start. All waits and watches read this one. */
+  #pid: number | undefined;
+  #observing: Promise<void> | undefined;
   /** The container may have changed since the last inspection. */
   #mustInspect = true;
   /** Resolved and replaced with each step. */
@@ -143,6 +143,7 @@ export class TaskMachine {
     this.#log = log;
     this.#wanted = stateOf(assignment);
     this.#status = newerStatus(status, statuses[id]);
+    this.#pid = this.#status.containerStatus?.pid;
     this.#containerID = container?.containerID;
     this.#ranBefore = container?.phase === "running";
     // After a boot, the session's first report has to include the task's end.
@@ -421,7 +422,6 @@ export class TaskMachine {
 
   #view(container: ContainerState | undefined): Omit<TaskView, keyof Waits> {
     const isInterrupted = container !== undefined && this.#components.interruptions.has(container);
-    const [reportedPid, pid] = [this.#status.containerStatus?.pid, container?.pid];
     return {
       state: this.#status.state,
       desired: this.task.desiredState,
@@ -429,7 +429,7 @@ export class TaskMachine {
       container,
       stopCause: this.#stopCause ?? (isInterrupted ? "signal" : undefined),
       isJob: this.task.jobIteration !== undefined,
-      isRestarted: reportedPid !== undefined && pid !== undefined && pid !== reportedPid,
+      isRestarted: container?.pid !== undefined && container.pid !== this.#pid,
       // A stopping Engine removes the link before it shows the container as exited.
       cutOff: this.#hasLostLink() && !this.#isEnding(),
       reachable: this.#isReachable(),
@@ -564,16 +564,15 @@ export class TaskMachine {
     this.#mustInspect = false;
     this.#seen = id === undefined ? undefined : await this.#runtime.inspect(id);
     if (this.#seen?.phase === "running" && !this.#isEnding()) this.#setInterrupted(false);
+    this.#pid ??= this.#seen?.pid;
     this.#observe(this.#seen?.pid);
     return this.#seen;
   }
 
-  /** Prepares the kernel for the task's connections, once for each first process. The program begins to listen meanwhile. */
+  /** Prepares the kernel for the task's connections, once. The program begins to listen meanwhile. */
   #observe(pid: number | undefined): void {
-    if (pid === undefined || pid === this.#observedPid) return;
-    this.#observedPid = pid;
-    if (this.task.networksAttachments.length === 0) return;
-    this.#observing = this.#components.traffic.observe(pid, this.task, this.#seen?.gateways);
+    if (pid === undefined || this.task.networksAttachments.length === 0) return;
+    this.#observing ??= this.#components.traffic.observe(pid, this.task, this.#seen?.gateways);
   }
 
   #isToStop(): boolean {
