@@ -35,6 +35,8 @@ const SEND_MS = 5_000;
 const PASS_ON_MS_MAX = 7_000;
 /** A requested handover is withdrawn after this time, to which the limit of the user's program is added. */
 const MOVE_MS_MAX = 10_000;
+/** The gossip suspects a daemon that is busy for a quarter of a second. So a move waits this long for a silent one. */
+const SILENT_MS_MAX = 5_000;
 /** The keeper asks so many successors whether they live. */
 const SUCCESSORS_MAX = 3;
 
@@ -154,6 +156,14 @@ export class FloatingAddresses implements Startable, FloatingAccess {
         ),
         ...defined({ holder: holder?.node.nodeID }),
       };
+    });
+  }
+
+  async waitForDaemons(address: string, nodeID: string): Promise<void> {
+    await this.#until(SILENT_MS_MAX, () => {
+      const { claimants, contenders } = this.#elections.of(address);
+      const target = contenders.find(({ node }) => node.nodeID === nodeID);
+      return claimants.length > 0 && target?.state === "alive";
     });
   }
 

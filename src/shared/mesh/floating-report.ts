@@ -21,6 +21,8 @@ export interface ObstacleReport {
 /** A node's part in the floating addresses, for its API. */
 export interface FloatingAccess {
   list(): readonly FloatingAddressReport[];
+  /** Waits a few seconds at most until the gossip finds the address' holder and the given node alive. */
+  waitForDaemons(address: string, nodeID: string): Promise<void>;
   /** Asks a candidate to take the address over. Resolves with false if it has not done so in time. */
   move(address: string, nodeID: string): Promise<boolean>;
 }

@@ -190,7 +190,7 @@ export class FakeBackend implements NodeBackend {
         worker: { noteRefusal() {} },
         queries: { ownKernel: () => this.own },
       },
-      floating: { list: () => [], move: async () => false },
+      floating: { list: () => [], waitForDaemons: async () => {}, move: async () => false },
       gossip: () => GOSSIP,
     };
   }

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { describeFloating } from "../../../../src/commands/cli/reports/floating-table.ts";
 import type { FloatingAnswer } from "../../../../src/daemon/api/weft/mesh/floating-answer.ts";
+import type { GossipAnswer } from "../../../../src/daemon/api/weft/mesh/gossip.ts";
 import type { WhyAnswer } from "../../../../src/daemon/api/weft/reports/why-answer.ts";
 import { LABELS } from "../../../../src/shared/cluster/labels/label-table.ts";
 import { holdersOf } from "../checks/floating.ts";
@@ -55,6 +56,12 @@ async function float({ cluster, random }: Stage, spec: ServiceSpec = webSpec(1))
 async function problems({ cluster }: Stage): Promise<string> {
   const why = await cluster.ask<WhyAnswer>(cluster.leader as SimNode, "GET", "/weft/why");
   return why.Services.flatMap(({ Causes }) => Causes.map(({ Problem }) => Problem)).join("\n");
+}
+
+/** A node's state in the gossip of the asked node. */
+async function stateAt({ cluster }: Stage, asked: SimNode, { name }: SimNode) {
+  const { Members } = await cluster.ask<GossipAnswer>(asked, "GET", "/weft/gossip");
+  return Members.find(({ Hostname }) => Hostname === name)?.State;
 }
 
 async function listing({ cluster }: Stage, node: SimNode): Promise<string> {
@@ -115,6 +122,31 @@ scenario(
     await stage.converge();
   },
 );
+
+for (const role of ["holder", "target"])
+  scenario(
+    `a move of a floating address waits for a ${role} whose daemon stalls`,
+    { nodes: 3, managers: 1 },
+    async (stage) => {
+      const { cluster } = stage;
+      const { address, watch, holder, others, passedOn } = await float(stage);
+      await watch(3_000);
+      for (const state of ["suspect", "dead"]) {
+        const [asked, target] = others() as [SimNode, SimNode];
+        const stalled = role === "holder" ? holder() : target;
+        stalled.daemon?.pause();
+        for (let ms = 0; (await stateAt(stage, asked, stalled)) !== state; ms += WATCH_MS) {
+          assert.ok(ms < 5_000, `the node is not ${state}`);
+          await cluster.world.sleep(WATCH_MS);
+        }
+        const resumed = cluster.world.sleep(300).then(() => stalled.daemon?.resume());
+        await passedOn(() => moveAddress(cluster, asked, address, target.name));
+        await resumed;
+        assert.equal(holder(), target);
+      }
+      await stage.converge();
+    },
+  );
 
 scenario(
   "after a partition the larger side keeps a floating address, and the neighbours learn that",

@@ -21,22 +21,19 @@ export async function listFloating({ context: { backend } }: ApiCall): Promise<A
 
 export async function postFloatingMove({ context: { backend }, query }: ApiCall): Promise<Answer> {
   const access = accessOf(backend);
-  const typed = query.get("address") ?? "";
-  const address = canonicalAddress(typed);
-  const found = floatingAddresses(backend).find(({ Address }) => Address === address);
-  if (found === undefined) {
-    throw new NotFoundError(`no service has the floating address '${typed}'`);
-  }
+  const { Address: address } = findAddress(backend, query.get("address") ?? "");
   const members = (backend.member()?.gossip().members ?? []).map((one) => ({
     ...one,
     id: one.nodeID,
   }));
   const node = findAmong("node", members, query.get("node") ?? "", ({ hostname }) => [hostname]);
+  await access.waitForDaemons(address, node.id);
+  const found = findAddress(backend, address);
   if (found.Holder?.ID === node.id) return { status: 200, body: {} };
   const refusal = refusalOf(backend, found, node.id);
-  const what = `${found.Address} cannot move to ${node.hostname}`;
+  const what = `${address} cannot move to ${node.hostname}`;
   if (refusal !== undefined) throw new ConflictError(`${what}: ${refusal}`);
-  if (await access.move(found.Address, node.id)) return { status: 200, body: {} };
+  if (await access.move(address, node.id)) return { status: 200, body: {} };
   throw new UnavailableError(`${what}: the node has not taken it in time. Its log has the reason`);
 }
 
@@ -71,6 +68,13 @@ export function floatingAddresses(
       Services: serviceNames.toSorted(),
     };
   });
+}
+
+function findAddress(backend: NodeBackend, typed: string): FloatingAddressAnswer {
+  const address = canonicalAddress(typed);
+  const found = floatingAddresses(backend).find(({ Address }) => Address === address);
+  if (found !== undefined) return found;
+  throw new NotFoundError(`no service has the floating address '${typed}'`);
 }
 
 function refusalOf(
