@@ -28,6 +28,12 @@ function idleFlows(source: string, address: string) {
   return flows.map((flow, index) => ({ ...flow, source, from: 20_000 + index }));
 }
 
+/** `first` has to be below the ports that the kernel chooses, so that no other test's connection has used these. */
+function fromPorts(first: number, address: string) {
+  const flows = flowsTo([address], PORT, 12, ["idle"]);
+  return flows.map((flow, index) => ({ ...flow, from: first + index }));
+}
+
 for (const hook of ["newest", "none"] as const) {
   describe(`a floating address ${hook === "none" ? "without" : "with"} flow offload`, {
     skip: whyNot() || (hook !== "none" && noFastPath()),
@@ -73,13 +79,9 @@ for (const hook of ["newest", "none"] as const) {
     });
 
     it("keeps the new holder's connections if the old holder announces the address once more", async () => {
-      const [from, to] = hosts;
       const whenBothHold = async (address: string) => {
-        await clients.open(flowsTo([address], PORT, 12, ["idle"]));
-        await floating.moves.announce(from, address);
-        // Each connection sends a request to the old holder. TCP repeats it after the next announcement.
-        await clients.check([], 0);
-        await floating.moves.announce(to, address);
+        await clients.open(fromPorts(23_000, address));
+        await sendToOldHolder(address);
       };
       await move(1, { whenBothHold });
       await survive();
@@ -191,10 +193,7 @@ for (const hook of ["newest", "none"] as const) {
     it("keeps drawn connections whose ports earlier connections through the returning node have used", async () => {
       const [holder, returning] = hosts;
       for (const address of FLOATING) {
-        const flows = flowsTo([address], PORT, 12, ["idle"]).map((flow, index) => ({
-          ...flow,
-          from: 22_000 + index,
-        }));
+        const flows = fromPorts(22_000, address);
         const closedEntries = (count: number) => async () => {
           const family = address === FLOATING[0] ? "ipv4" : "ipv6";
           const entries = await returning.run("conntrack", "-L", "-f", family);
@@ -390,6 +389,14 @@ for (const hook of ["newest", "none"] as const) {
         const reports = await clients.open(flowsTo(FLOATING, PORT, 3, kinds));
         for (const { kind, task, address } of reports) seen.add(`${kind} ${task} ${address}`);
       }
+    }
+
+    /** During a move, each connection sends a request to the old holder. TCP repeats it to the new one. */
+    async function sendToOldHolder(address: string): Promise<void> {
+      const [to, from] = hosts;
+      await floating.moves.announce(from, address);
+      await clients.check([], 0);
+      await floating.moves.announce(to, address);
     }
 
     async function survive(drop: readonly string[] = []): Promise<readonly FlowReport[]> {
