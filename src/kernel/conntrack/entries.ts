@@ -40,7 +40,7 @@ export interface NewEntry extends Omit<Flow, "tag"> {
 }
 
 export interface Entry extends Omit<NewEntry, "phase" | "timeoutS" | "isTimeoutFixed"> {
-  /** Differs from that of an earlier connection with the same addresses and ports. */
+  /** A hash of the tuple and of the entry's place in memory. A connection that reopens a closed entry often gets the same one. */
   readonly id: number;
   readonly phase: OpenPhase | "closed";
   /** Whether conntrack checks sequence numbers, for which it has to see both directions. */
@@ -124,7 +124,7 @@ export function insertionMessage(entry: NewEntry, sequence: number): Buffer {
   return ct.message(IPCTNL_MSG_CT_NEW, flags, sequence, attributes, familyOf(client.address));
 }
 
-/** Deletes the entry, unless another one has taken its place. Without an ID, it deletes any entry of these answers. */
+/** Deletes the entry, unless one with another ID has taken its place. Without an ID, it deletes any entry of these answers. */
 export function removalMessage(
   { protocol, target, replyTo, id }: Omit<Entry, "id"> & { readonly id: number | undefined },
   sequence: number,

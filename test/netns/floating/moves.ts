@@ -10,7 +10,7 @@ export const FLOATING = [`${LAN}.50`, lan6(`${LAN}.50`)] as const;
 
 export interface MoveHooks {
   /** Runs while both hosts are ready, and only the old one has the address. */
-  readonly whenReady?: () => Promise<unknown>;
+  readonly whenReady?: (address: string) => Promise<unknown>;
   /** Runs while both hosts have the address, and the old one does not know that. */
   readonly whenBothHold?: (address: string) => Promise<unknown>;
 }
@@ -70,7 +70,7 @@ export class Moves {
         step: "take",
         move: { address, from: from.node.index, isPlanned: true },
       });
-      await whenReady?.().catch(note);
+      await whenReady?.(address).catch(note);
       await this.hold(to, address);
       await whenBothHold?.(address).catch(note);
       await Promise.all([to.handover({ step: "held" }), release(from, address, to)]);

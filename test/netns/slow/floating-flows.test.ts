@@ -1,6 +1,7 @@
 /** Connections follow a floating address to its next holder, on the real kernel. */
 import assert from "node:assert/strict";
 import { after, afterEach, before, describe, it } from "node:test";
+import { setTimeout as pause } from "node:timers/promises";
 import { PATIENCE } from "../../../src/lab/patience.ts";
 import { until } from "../../../src/lab/until.ts";
 import { FORGET_MS } from "../../../src/node/floating/flows/old-holder.ts";
@@ -64,9 +65,9 @@ for (const hook of ["newest", "none"] as const) {
       await openToAllTasks();
       for (const address of FLOATING)
         await clients.stream({ address, port: PORT, everyMs: 10 * PATIENCE, waitMs: 60_000 });
-      await move(1, { whenReady: survive });
-      await move(1, { whenReady: survive });
-      await move(2, { whenReady: survive });
+      await move(1, { whenReady: () => survive() });
+      await move(1, { whenReady: () => survive() });
+      await move(2, { whenReady: () => survive() });
       const attempts = await clients.endStreams();
       assert.ok(attempts.length > 0);
       assert.deepEqual(
@@ -86,6 +87,36 @@ for (const hook of ["newest", "none"] as const) {
       await move(1, { whenBothHold });
       await survive();
     });
+
+    for (const [through, moment, first] of [
+      ["the old holder", "whenReady", 24_000],
+      ["the new holder", "whenBothHold", 25_000],
+      ["both holders", "whenBothHold", 26_000],
+    ] as const)
+      it(`keeps connections through ${through} that reuse the ports of moving ones`, async () => {
+        const sockets = () =>
+          floating.moves.onClient("ss", "-Htn", `sport >= ${first} and sport < ${first + 100}`);
+        for (const reused of FLOATING) {
+          const flows = fromPorts(first, reused);
+          let opened = clients.open(flows);
+          await opened;
+          const reopen = async (address: string) => {
+            if (address !== reused) return;
+            await clients.close();
+            await until(async () => (await sockets()) === "", { what: "the connections to end" });
+            opened = clients.open(flows);
+            // The new connections may have to wait for the handover's end.
+            await Promise.race([opened, pause(300 * PATIENCE)]);
+            if (through === "both holders") await sendToOldHolder(address);
+          };
+          await move(1, { [moment]: reopen });
+          await opened;
+          await survive();
+          await move(1);
+          await survive();
+          await clients.close();
+        }
+      });
 
     it("stays with the new holder if the old one asks for a client's MAC address", async () => {
       const [from] = hosts;
