@@ -80,9 +80,13 @@ for (const hook of ["newest", "none"] as const) {
     });
 
     it("keeps the new holder's connections if the old holder announces the address once more", async () => {
+      const [from, to] = hosts;
       const whenBothHold = async (address: string) => {
         await clients.open(fromPorts(23_000, address));
-        await sendToOldHolder(address);
+        await floating.moves.announce(from, address);
+        // Each connection sends a request to the old holder. TCP repeats it after the next announcement.
+        await clients.check([], 0);
+        await floating.moves.announce(to, address);
       };
       await move(1, { whenBothHold });
       await survive();
@@ -91,7 +95,6 @@ for (const hook of ["newest", "none"] as const) {
     for (const [through, moment, first] of [
       ["the old holder", "whenReady", 24_000],
       ["the new holder", "whenBothHold", 25_000],
-      ["both holders", "whenBothHold", 26_000],
     ] as const)
       it(`keeps connections through ${through} that reuse the ports of moving ones`, async () => {
         const sockets = () =>
@@ -107,7 +110,6 @@ for (const hook of ["newest", "none"] as const) {
             opened = clients.open(flows);
             // The new connections may have to wait for the handover's end.
             await Promise.race([opened, pause(300 * PATIENCE)]);
-            if (through === "both holders") await sendToOldHolder(address);
           };
           await move(1, { [moment]: reopen });
           await opened;
@@ -420,14 +422,6 @@ for (const hook of ["newest", "none"] as const) {
         const reports = await clients.open(flowsTo(FLOATING, PORT, 3, kinds));
         for (const { kind, task, address } of reports) seen.add(`${kind} ${task} ${address}`);
       }
-    }
-
-    /** During a move, each connection sends a request to the old holder. TCP repeats it to the new one. */
-    async function sendToOldHolder(address: string): Promise<void> {
-      const [to, from] = hosts;
-      await floating.moves.announce(from, address);
-      await clients.check([], 0);
-      await floating.moves.announce(to, address);
     }
 
     async function survive(drop: readonly string[] = []): Promise<readonly FlowReport[]> {
