@@ -49,9 +49,10 @@ export function deletion(table: string): string {
  * - `senders`: the MAC addresses of the holders in the tunnel.
  * - `dead`: the MAC address of a dead holder. The flows through that node's own IP address move too. If the node returns,
  *   its datagrams pass conntrack and begin new flows.
- * - `guarded`: protocols whose unknown flows to the address are dropped. A SYN passes, unless an open entry has its ports.
- *   The handover would take that new connection for the earlier one.
- * - `closed`: the same, and every SYN is dropped. It ends with the address, because the host's containers are clients then.
+ * - `guarded`: protocols whose unknown flows to the address are dropped. A SYN passes, unless it meets the open entry of
+ *   a forwarded connection. The handover would take that new connection for the earlier one.
+ * - `closed`: protocols whose unknown flows are dropped, SYNs included. It ends with the address,
+ *   because the host's containers are clients then.
  *
  * A task's reset removes its connection from the sets. The client's next packet is then tracked, so the next reset
  * returns through the client's entry node. The clients of a dead holder's own address would hang otherwise.
@@ -80,7 +81,7 @@ export function handoverTable(address: string): string {
     }
     chain after_conntrack {
       type filter hook prerouting priority -160;
-      ${ip} daddr ${address} meta l4proto @guarded tcp flags & (syn | ack) == syn ct state established drop
+      ${ip} daddr ${address} meta l4proto @guarded tcp flags & (syn | ack) == syn ct state established ct status dnat drop
       ct state established,related,untracked accept
       iifname "${TASK_LINKS}" ${reply} @flows drop
       ${ip} daddr ${address} meta l4proto @closed fib daddr type local drop
