@@ -1,8 +1,9 @@
-/** The datapath on hosts with fewer rights or older tools than this one. */
+/** The datapath on hosts with fewer rights or other tools than this one. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { runOk } from "../../../src/lab/process.ts";
+import { rootOf } from "../../../src/lab/releases.ts";
 import type { MeshView } from "../../../src/node/datapath/desired/mesh-view.ts";
 import {
   makeEndpoint,
@@ -67,6 +68,16 @@ describe("the kernel gets the whole mesh", { skip: whyNot() }, () => {
 
 describe("the tables for a floating address's connections", { skip: whyNot() }, () => {
   it("are accepted by nftables 0.9.8", async () => {
+    await assertAccepted(await withOldestNftables());
+  });
+
+  it("are accepted by Debian 13's nftables, which refuses some rules that older versions take", async () => {
+    const root = await rootOf("trixie");
+    await assertAccepted(root === undefined ? [] : ["chroot", root]);
+  });
+
+  /** `before`: a command that chooses the tools, and runs the rest. */
+  async function assertAccepted(before: readonly string[]): Promise<void> {
     const transactions = ["192.0.2.1", "2001:db8::1"].flatMap((address) => {
       const end = { address, port: 80 };
       return [
@@ -78,10 +89,10 @@ describe("the tables for a floating address's connections", { skip: whyNot() }, 
       ];
     });
     const script = 'for each; do nft "$each"; done; nft list tables';
-    const start = [...(await withOldestNftables()), "unshare", "--net"];
+    const start = [...before, "unshare", "--net"];
     const tables = await runOk([...start, "sh", "-ec", script, "sh", ...transactions]);
     assert.equal(tables.match(/weft_/g)?.length, 4);
-  });
+  }
 });
 
 describe("libnftables", { skip: whyNot() }, () => {

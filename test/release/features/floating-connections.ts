@@ -27,6 +27,6 @@ export const FLOATING_CONNECTIONS: Features = {
     await n1.sh(`weft floating move ${FLOATING} n2`);
     await client.execOk(["touch", "/run/moved"]);
     await until(() => !asking.running, { what: "the second answer" });
-    assert.equal(answers(), 2);
+    assert.equal(answers(), 2, await n2.sh("journalctl -q -u weft -n 10"));
   },
 };

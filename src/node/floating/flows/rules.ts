@@ -81,7 +81,7 @@ export function handoverTable(address: string): string {
     }
     chain after_conntrack {
       type filter hook prerouting priority -160;
-      ${ip} daddr ${address} meta l4proto @guarded tcp flags & (syn | ack) == syn ct state established ct status dnat drop
+      ${ip} daddr ${address} tcp flags & (syn | ack) == syn meta l4proto @guarded ct state established ct status dnat drop
       ct state established,related,untracked accept
       iifname "${TASK_LINKS}" ${reply} @flows drop
       ${ip} daddr ${address} meta l4proto @closed fib daddr type local drop
