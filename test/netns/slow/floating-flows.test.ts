@@ -1,7 +1,6 @@
 /** Connections follow a floating address to its next holder, on the real kernel. */
 import assert from "node:assert/strict";
 import { after, afterEach, before, describe, it } from "node:test";
-import { setTimeout as pause } from "node:timers/promises";
 import { PATIENCE } from "../../../src/lab/patience.ts";
 import { until } from "../../../src/lab/until.ts";
 import { FORGET_MS } from "../../../src/node/floating/flows/old-holder.ts";
@@ -97,8 +96,10 @@ for (const hook of ["newest", "none"] as const) {
       ["the new holder", "whenBothHold", 25_000],
     ] as const)
       it(`keeps connections through ${through} that reuse the ports of moving ones`, async () => {
-        const sockets = () =>
-          floating.moves.onClient("ss", "-Htn", `sport >= ${first} and sport < ${first + 100}`);
+        const ports = `sport >= ${first} and sport < ${first + 100}`;
+        const hasSockets = (count: number) => async () =>
+          ((await floating.moves.onClient("ss", "-Htn", ports)).match(/\n/g) ?? []).length ===
+          count;
         for (const reused of FLOATING) {
           const flows = fromPorts(first, reused);
           let opened = clients.open(flows);
@@ -106,10 +107,10 @@ for (const hook of ["newest", "none"] as const) {
           const reopen = async (address: string) => {
             if (address !== reused) return;
             await clients.close();
-            await until(async () => (await sockets()) === "", { what: "the connections to end" });
+            await until(hasSockets(0), { what: "the connections to end" });
             opened = clients.open(flows);
             // The new connections may have to wait for the handover's end.
-            await Promise.race([opened, pause(300 * PATIENCE)]);
+            await until(hasSockets(flows.length), { what: "their first SYNs" });
           };
           await move(1, { [moment]: reopen });
           await opened;
