@@ -35,7 +35,7 @@ const SEND_MS = 5_000;
 const PASS_ON_MS_MAX = 7_000;
 /** A requested handover is withdrawn after this time, to which the limit of the user's program is added. */
 const MOVE_MS_MAX = 10_000;
-/** The gossip suspects a daemon that is busy for a quarter of a second. So a move waits this long for a silent one. */
+/** A move waits this long for a silent daemon, because the gossip also suspects one that is only busy. */
 const SILENT_MS_MAX = 5_000;
 /** The keeper asks so many successors whether they live. */
 const SUCCESSORS_MAX = 3;

@@ -51,8 +51,8 @@ export function deletion(table: string): string {
  *   its datagrams pass conntrack and begin new flows.
  * - `guarded`: protocols whose unknown flows to the address are dropped. A SYN passes, unless it meets the open entry of
  *   a forwarded connection. The handover would take that new connection for the earlier one.
- * - `closed`: protocols whose unknown flows are dropped, SYNs included. It ends with the address,
- *   because the host's containers are clients then.
+ * - `closed`: protocols whose unknown flows to the address are dropped, SYNs included. It applies only while the host has
+ *   the address. Afterwards the host's containers are clients of the new holder.
  *
  * A task's reset removes its connection from the sets. The client's next packet is then tracked, so the next reset
  * returns through the client's entry node. The clients of a dead holder's own address would hang otherwise.
