@@ -32,6 +32,7 @@ import {
   type SwimEvent,
   type SwimState,
 } from "./swim-state.ts";
+import { TcpRetests } from "./tcp-retests.ts";
 import { TIMINGS, type Timings } from "./timings.ts";
 import type { Transport } from "./transport.ts";
 
@@ -111,6 +112,7 @@ export class GossipNode extends EventEmitter<GossipEvents> implements Startable 
   readonly #stopping = new AbortController();
   readonly #inbound = new InboundStreams();
   readonly #peerProblems = new PeerProblems();
+  readonly #retests: TcpRetests;
   readonly #problemsLogged = new Map<string, number>();
   readonly counters: GossipCounters = { ...NO_COUNTS };
   #state: SwimState | undefined;
@@ -127,6 +129,12 @@ export class GossipNode extends EventEmitter<GossipEvents> implements Startable 
     this.#log = components.log.child("gossip");
     this.#init = init;
     this.#application = init.application;
+    this.#retests = new TcpRetests({
+      clock: this.#clock,
+      members: () => this.members(),
+      answers: (node) => this.answers(node),
+      onOpen: (host) => this.#peerProblems.noteExchange(host, true),
+    });
   }
 
   /** The address that other members use. */
@@ -169,6 +177,7 @@ export class GossipNode extends EventEmitter<GossipEvents> implements Startable 
   /** Stops without notice, so the others find this member dead. Call `leave` first to avoid that. */
   async stop(): Promise<void> {
     this.#stopping.abort();
+    this.#retests.stop();
     this.#timer?.timer.cancel();
     this.#onLeft?.();
     await this.#transport.stop();
@@ -416,6 +425,7 @@ export class GossipNode extends EventEmitter<GossipEvents> implements Startable 
         return;
       }
       this.#peerProblems.noteExchange(to.host, false);
+      this.#retests.add(to.host);
       this.#logProblem("an exchange of gossip has failed", addressText(to), error);
     }
   }
