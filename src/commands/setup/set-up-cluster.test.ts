@@ -138,3 +138,12 @@ test("the doctor's failures and closed ports fail the run, and other warnings do
   await withFinding(warn("clock", "wrong", "set it"));
   assert.match(servers.output, /warn clock: wrong[^]*host=ssh:\/\/root@n1\/run\/weft.sock/);
 });
+
+test("a run right after the user has opened a port gives the nodes time to notice it", async () => {
+  const servers = new FakeServers("Mw");
+  servers.server(2).findings = [fail("gossip", "7946/tcp is closed", "open it")];
+  servers.server(2).findingsUntil = 10_000;
+  await servers.setUp();
+  assert.match(servers.output, /need no change[^]*is ready/);
+  assert.doesNotMatch(servers.output, /closed/);
+});

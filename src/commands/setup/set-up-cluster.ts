@@ -16,7 +16,7 @@ export interface Setup extends Wishes {
   readonly print: (line: string) => void;
 }
 
-/** A node needs this time to find that a new peer's gossip does not arrive. */
+/** A node needs this time to find that a new peer's gossip does not arrive, or that the user has opened a port. */
 const GOSSIP_MS = 15_000;
 const REPEAT = "Correct this, and run the same command again. It continues where it has stopped.";
 
@@ -81,7 +81,7 @@ async function examine(plan: Plan, surveys: readonly Survey[], setup: Setup): Pr
     host.doctor().catch((cause: unknown) => {
       throw new UnavailableError(failureOf(host, cause), { cause });
     });
-  if (plan.steps.length > 0 && hosts.length > 1) await waiter.sleep(GOSSIP_MS);
+  if (hosts.length > 1 || plan.manager.nodes.length > 1) await waiter.sleep(GOSSIP_MS);
   const results = await Promise.all(hosts.map(async (host) => ({ host, all: await ask(host) })));
   for (const { host, all } of results) {
     if (!all.some(isProblem)) printFor(host, "ok", setup);

@@ -30,6 +30,7 @@ export class FakeServer {
   isSocketSwitched = false;
   role: Role | undefined;
   findings: readonly Finding[] = [];
+  findingsUntil = Number.POSITIVE_INFINITY;
 
   constructor(number: number) {
     this.name = `n${number}`;
@@ -174,7 +175,7 @@ export class FakeServers {
       backUp: () => change(asManager("backup")),
       unlockKey: async () => asManager(KEY),
       unlock: (key) => change("unlock", () => (server.isLocked = key !== KEY)),
-      doctor: async () => server.findings,
+      doctor: async () => (this.#now < server.findingsUntil ? server.findings : []),
     };
   }
 
