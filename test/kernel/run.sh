@@ -14,10 +14,10 @@ work=$root/.weft-lab/kernel
 [ "$(id -u)" = 0 ] || { echo "kernel: needs root to install Debian packages" >&2; exit 1; }
 [ "$(uname -m)" = x86_64 ] || { echo "kernel: supports x86-64 only" >&2; exit 1; }
 mkdir -p "$work"
-for program in qemu-system-x86_64 modprobe cpio busybox xz; do
+for program in qemu-system-x86_64 modprobe cpio busybox xz mmdebstrap; do
   command -v "$program" >/dev/null && continue
   # Two kernels can start at the same time, and apt refuses to run twice.
-  flock "$work" apt-get install -qy --no-install-recommends qemu-system-x86 kmod cpio busybox-static xz-utils >/dev/null
+  flock "$work" apt-get install -qy --no-install-recommends qemu-system-x86 kmod cpio busybox-static xz-utils mmdebstrap >/dev/null
 done
 
 # Prints the directory of the release's kernel, and unpacks the kernel there first if it is absent.
@@ -82,6 +82,9 @@ run_on() {
 others='/(acme-issuer|compiled-programs|gossip-serf|nginx|proxy-releases)\.test'
 # Tests of the kernel's own SCTP come after those with raw sockets, which work differently with its module.
 files="${*:-$(cd "$root" && printf '%s\n' test/{netns,netns/slow,netns/extended,kernel}/*.test.ts | grep -vE "$others")}"
+# The guest has no network, so the other versions of nft must be in the cache.
+oldest_tools=$("$root/scripts/oldest-tools.sh")
+(cd "$root" && node_modules/.bin/node -e 'await (await import("./src/lab/releases.ts")).rootOf("trixie")')
 failed=""
 for release in ${KERNELS:-bullseye bookworm trixie}; do
   package=$(cd "$work" && kernel_of "$release")
@@ -89,7 +92,7 @@ for release in ${KERNELS:-bullseye bookworm trixie}; do
   mkdir -p "$work/$release"
   cd "$work/$release"
   tools=""
-  [ "$release" != bullseye ] || tools=$("$root/scripts/oldest-tools.sh")
+  [ "$release" != bullseye ] || tools=$oldest_tools
   make_initrd "$package"
   run_on "$package" "$files" || failed="$failed $package"
 done
