@@ -48,7 +48,7 @@ async function behindFirewall(count: number) {
   return { clock, nodes, others, closed, pass, reported };
 }
 
-test("the reports of a closed TCP port end within 8 s after it opens, and so do the pings", async () => {
+test("the reports of a closed TCP port end within 8 s after all hosts open it, and so do the pings", async () => {
   const { closed, pass, reported } = await behindFirewall(19);
   await pass(2);
   closed.clear();

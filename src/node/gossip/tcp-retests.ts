@@ -5,7 +5,7 @@
 import type { Clock, Timer } from "../../base/clock.ts";
 import { isLive, type Member } from "./swim-state.ts";
 
-/** The pause after a failure. The pings take turns, so a closed port costs the same in a cluster of any size. */
+/** The pause after a failure. One ping runs at a time, however many hosts have a closed port. */
 const PAUSE_MS = 2_000;
 
 export interface TcpRetestsComponents {
@@ -20,7 +20,7 @@ export class TcpRetests {
   readonly #components: TcpRetestsComponents;
   /** In the order of their next pings. */
   readonly #hosts = new Set<string>();
-  /** It stays set during the ping. */
+  /** It stays set during the ping, so that `add` starts no second one. */
   #timer: Timer | undefined;
 
   constructor(components: TcpRetestsComponents) {
