@@ -93,6 +93,30 @@ test("after a task's announced end, clients wait for the managers' decision, and
   assert.equal(isAwaited(mesh("live"), { t0: "gone" }), false);
 });
 
+for (const before of [["draining"], []] as const) {
+  test(`clients keep waiting if a second update ends the successor of ${before.length} draining tasks, and the gossip says so first`, () => {
+    const { clock, isAwaited } = awaiting();
+    const ended = { [`t${before.length}`]: "gone" } as const;
+    assert.equal(isAwaited(mesh("draining", "starting")), true);
+    clock.advance(AWAITED_MS_MAX - 1);
+    assert.equal(isAwaited(mesh(...before, "starting"), ended), true);
+    assert.equal(isAwaited(mesh(...before, "starting", "starting"), ended), true);
+    clock.advance(1);
+    assert.equal(isAwaited(mesh(...before, "starting"), ended), false, "the first limit holds");
+  });
+}
+
+test("clients wait after the end of a successor that only the gossip has shown as ready", () => {
+  const { isAwaited } = awaiting();
+  assert.equal(isAwaited(mesh("draining", "starting"), { t1: "ready" }), false);
+  assert.equal(isAwaited(mesh("draining", "starting"), { t1: "gone" }), true);
+  assert.equal(isAwaited(mesh("draining")), false, "no task follows");
+});
+
+test("the announced end of a first task lets nobody wait", () => {
+  assert.equal(awaiting().isAwaited(mesh("starting"), { t0: "gone" }), false);
+});
+
 test("waiting is limited in time", () => {
   const { clock, isAwaited, changes } = awaiting();
   const assigned = mesh("draining", "starting");

@@ -52,7 +52,7 @@ export class AwaitedServices {
       if (known?.isDecided) now.set(serviceID, known);
       else if (hasPredecessor) now.set(serviceID, this.#begin(service, true));
     }
-    for (const service of justEnded(received, overrides)) {
+    for (const service of justEnded(received, overrides, this.#successions)) {
       const { serviceID } = service;
       if (!now.has(serviceID))
         now.set(serviceID, this.#successions.get(serviceID) ?? this.#begin(service, false));
@@ -91,8 +91,14 @@ function waitMsOf({ routes, interrupted }: MeshService): number {
   return interrupted ? INTERRUPTED_MS_MAX : AWAITED_MS_MAX;
 }
 
-/** Services that managers know as served, although the nodes have announced the end of all their tasks. */
-function justEnded({ networks }: Mesh, overrides: EndpointOverrides): readonly MeshService[] {
+/**
+ * Services whose last task, or its successor, has ended according to the nodes. The managers' mesh does not show that yet.
+ */
+function justEnded(
+  { networks }: Mesh,
+  overrides: EndpointOverrides,
+  successions: ReadonlyMap<string, Succession>,
+): readonly MeshService[] {
   const hasEnded = (taskID: string) => {
     const { state, isLost } = overrides.get(taskID) ?? {};
     return state === "draining" || (state === "gone" && isLost !== true);
@@ -100,12 +106,16 @@ function justEnded({ networks }: Mesh, overrides: EndpointOverrides): readonly M
   if (![...overrides.keys()].some(hasEnded)) return [];
   return networks
     .flatMap(({ services }) => services)
-    .filter(
-      ({ endpoints }) =>
-        endpoints.some(
-          ({ taskID, state, suspect }) => (state === "live" || suspect) && hasEnded(taskID),
-        ) && !endpoints.some((endpoint) => stateOf(endpoint, overrides) === "live"),
-    );
+    .filter(({ serviceID, endpoints }) => {
+      if (endpoints.some((endpoint) => stateOf(endpoint, overrides) === "live")) return false;
+      const hasPredecessor =
+        successions.has(serviceID) || endpoints.some(({ state }) => state === "draining");
+      return endpoints.some(
+        ({ taskID, state, suspect }) =>
+          hasEnded(taskID) &&
+          (state === "live" || suspect || (state === "starting" && hasPredecessor)),
+      );
+    });
 }
 
 /** Searched once in each mesh, since few services have a starting task. */
