@@ -49,6 +49,17 @@ it("shows the managers' mesh from this node's side", () => {
   assert.equal(view?.subnet, "10.0.0.0/24");
 });
 
+it("has no tunnel to the former node of this host", () => {
+  const { mesh } = facts();
+  const [self = assert.fail(), other = assert.fail()] = mesh.nodes;
+  const peersWith = (addresses: object) =>
+    meshView(facts({ mesh: { ...mesh, nodes: [self, { ...other, ...addresses }] } }))?.peers.length;
+  const own = self.underlayAddress;
+  assert.equal(peersWith({ underlayAddress: own }), 0);
+  assert.equal(peersWith({ tunnelAddress: own }), 0);
+  assert.equal(peersWith({ underlayAddress: own, tunnelAddress: "192.0.2.9" }), 1);
+});
+
 it("has links of joined endpoints only, and no local endpoint without its link", () => {
   const view = meshView(facts());
   assert.deepEqual(view?.localLinks, [{ address: "10.0.0.1", link: "wv10.0.0.1" }]);

@@ -73,7 +73,7 @@ export function meshView(facts: MeshFacts): MeshView | undefined {
     // The managers may know of an address that the host has lost since, or does not have yet after a boot.
     ...(self.addresses.includes(tunnelAddressOf(self)) ? {} : defined({ nat: facts.nat })),
     ...present({ tunnelBroken: facts.tunnelBroken }),
-    peers: mesh.nodes.filter((node) => node.nodeID !== nodeID && isOfFamily(node, self)),
+    peers: mesh.nodes.filter((node) => haveTunnel(node, self)),
     subnet,
     vni,
     dataPathPort,
@@ -164,9 +164,13 @@ export function goneEndpoints({
   return [...gone];
 }
 
-/** Both ends of a tunnel have the same IP family. */
-function isOfFamily(a: MeshNode, b: MeshNode): boolean {
-  return isIP(tunnelAddressOf(a)) === isIP(tunnelAddressOf(b));
+/**
+ * The ends of a tunnel are two addresses of one IP family. A host that has joined again has the address of its former
+ * node, and would forward that node's packets to itself until their TTL ends.
+ */
+function haveTunnel(a: MeshNode, b: MeshNode): boolean {
+  const [one, other] = [tunnelAddressOf(a), tunnelAddressOf(b)];
+  return one !== other && isIP(one) === isIP(other);
 }
 
 /** Ports of the mesh that every node reserves. */

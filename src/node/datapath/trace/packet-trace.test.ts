@@ -262,3 +262,19 @@ describe("the way of a packet", () => {
 function addressOf(outcome: Outcome): string | undefined {
   return outcome.kind === "task" ? outcome.to.split(":")[0] : undefined;
 }
+
+describe("a host that has joined again, and has the address of its former node", () => {
+  const [entry = assert.fail(), second = assert.fail()] = mesh();
+  const twin = { ...makeNode(4), underlayAddress: H2 };
+  const packet = probe(outside("n1"), CLIENT, H1, ON_2);
+
+  it("gets the packets for its own tasks", () => {
+    const { steps } = trace([entry], packet, () => 0, [twin, second.node]);
+    assert.equal(steps.at(-1), "n1: to n2 by weft0");
+  });
+
+  it("does not take the packets for the former node's tasks", () => {
+    const { outcome } = trace([entry, { ...second, node: twin }], packet, () => 0);
+    assert.equal(outcome.kind, "dropped");
+  });
+});

@@ -152,9 +152,13 @@ class PacketWalk {
   /** Follows the next hop through the neighbour table and the tunnel's forwarding entries. */
   #nextNode(host: TracedHost, packet: Packet): MeshNode | undefined {
     const { fdb, neighbours } = host.state.network;
-    const underlay = fdb.get(neighbours.get(packet.nextHop) ?? "");
+    const mac = neighbours.get(packet.nextHop) ?? "";
+    const underlay = fdb.get(mac);
     const members = [...this.#hosts.map(({ node }) => node), ...this.#others];
-    return members.find((one) => tunnelAddressOf(one) === underlay);
+    // A host that has joined again has the address of its former node, but another MAC.
+    return members.find(
+      (one) => tunnelAddressOf(one) === underlay && macOf(one.overlayAddress) === mac,
+    );
   }
 
   #toTask(host: TracedHost, packet: Packet): Trace {
