@@ -25,13 +25,22 @@ export function floatingReturns(cluster: Cluster): Check {
   /** By node: when it was last outside of a sound majority. */
   const troubledAt = new Map<SimNode, number>();
 
+  /** The former nodes of a host are members too, but only the other hosts have them as peers. */
+  function membersFor({ kernel: { view }, host }: SimNode): number {
+    if (view === undefined) return Number.POSITIVE_INFINITY;
+    const own = cluster.nodes
+      .flatMap(({ kernel }) => kernel.view?.peers ?? [])
+      .filter(({ underlayAddress }) => underlayAddress === host.address);
+    return new Set([view.self, ...view.peers, ...own].map(({ nodeID }) => nodeID)).size;
+  }
+
   function isInMajority(node: SimNode): boolean {
+    const members = membersFor(node);
     const isSound = (other: SimNode) =>
       isAwake(other) &&
-      other.kernel.view?.peers.length === node.kernel.view?.peers.length &&
+      membersFor(other) === members &&
       world.network.isSound(node.host, other.host) &&
       world.network.isSound(other.host, node.host);
-    const members = (node.kernel.view?.peers.length ?? Number.POSITIVE_INFINITY) + 1;
     return (
       isSound(node) && node.lan.hasCarrier && cluster.nodes.filter(isSound).length * 2 > members
     );
