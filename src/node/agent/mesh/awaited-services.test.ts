@@ -94,7 +94,7 @@ test("after a task's announced end, clients wait for the managers' decision, and
 });
 
 for (const before of [["draining"], []] as const) {
-  test(`clients keep waiting if a second update ends the successor of ${before.length} draining tasks, and the gossip says so first`, () => {
+  test(`clients keep waiting if a second update ends the successor of a ${before[0] ?? "removed"} task, and the gossip says so first`, () => {
     const { clock, isAwaited } = awaiting();
     const ended = { [`t${before.length}`]: "gone" } as const;
     assert.equal(isAwaited(mesh("draining", "starting")), true);
@@ -106,14 +106,14 @@ for (const before of [["draining"], []] as const) {
   });
 }
 
-test("clients wait after the end of a successor that only the gossip has shown as ready", () => {
+test("beside a draining task, clients wait after the end of a successor that only the gossip has shown as ready", () => {
   const { isAwaited } = awaiting();
   assert.equal(isAwaited(mesh("draining", "starting"), { t1: "ready" }), false);
   assert.equal(isAwaited(mesh("draining", "starting"), { t1: "gone" }), true);
   assert.equal(isAwaited(mesh("draining")), false, "no task follows");
 });
 
-test("the announced end of a first task lets nobody wait", () => {
+test("the announced end of a first task makes no client wait", () => {
   assert.equal(awaiting().isAwaited(mesh("starting"), { t0: "gone" }), false);
 });
 

@@ -1,7 +1,7 @@
 /**
  * Marks services without a serving task whose next task is about to start: the last task was stopped first, or was
  * ended with its Engine. New connections wait until the next task serves. Clients of a service that never served, or
- * whose task has failed, are refused.
+ * whose task the managers know as failed, are refused.
  */
 import type { Clock, Timer } from "../../../base/clock.ts";
 import { onceForEach } from "../../../base/data/memo.ts";

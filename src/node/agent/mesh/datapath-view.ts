@@ -165,8 +165,8 @@ export function goneEndpoints({
 }
 
 /**
- * The ends of a tunnel are two addresses of one IP family. A host that has joined again has the address of its former
- * node, and would forward that node's packets to itself until their TTL ends.
+ * The ends of a tunnel are two different addresses of the same IP family. A host that has joined again has the address of
+ * its former node, and would forward that node's packets to itself until their TTL ends.
  */
 function haveTunnel(a: MeshNode, b: MeshNode): boolean {
   const [one, other] = [tunnelAddressOf(a), tunnelAddressOf(b)];
