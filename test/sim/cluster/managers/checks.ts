@@ -138,25 +138,20 @@ function sealedValues({ world }: Cluster): Check {
 
 /** A manager that joins again deletes its data, which is right only if the others have removed its member. */
 function keptVotes({ world, nodes }: Cluster): Check {
-  let [lookedAt, voters] = [0, new Set<string>()];
+  const hasVote = ({ host, nodeID }: SimNode) =>
+    etcdOn(host)?.log.newest.state.members.some(
+      ({ name, isLearner }) => name === nodeID && !isLearner,
+    );
+  let voter: SimNode | undefined;
+  // The vote counts at this very moment. A demotion may have ended it just before, and the join ends it just after.
+  world.history.listeners.add(({ who, text }) => {
+    if (text.includes("so it joins them again"))
+      voter ??= nodes.find((node) => node.daemon?.name === who && hasVote(node));
+  });
   return {
     name: "a manager with a vote does not join again",
     always() {
-      const { entries } = world.history;
-      for (const { who, text } of entries.slice(
-        entries.findLastIndex(({ at }) => at < lookedAt) + 1,
-      )) {
-        if (voters.has(who) && text.includes("so it joins them again"))
-          throw new Violation(`${who} gives up its vote`);
-      }
-      const hasVote = ({ host, nodeID }: SimNode) =>
-        etcdOn(host)?.log.newest.state.members.some(
-          ({ name, isLearner }) => name === nodeID && !isLearner,
-        );
-      [lookedAt, voters] = [
-        world.now,
-        new Set(nodes.filter(hasVote).map(({ daemon }) => daemon?.name ?? "")),
-      ];
+      if (voter !== undefined) throw new Violation(`${voter.name} gives up its vote`);
     },
   };
 }
