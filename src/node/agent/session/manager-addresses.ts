@@ -101,6 +101,12 @@ export class ManagerAddresses {
     const others = undecryptableHosts()
       .slice(0, UNDECRYPTABLE_HOSTS_MAX)
       .map((host) => elsewhere(known, host));
-    return [...new Set([...this.#known, ...managers, ...others])];
+    const further = [...new Set([...managers, ...others])].filter(
+      (addr) => !this.#known.includes(addr),
+    );
+    if (!this.hasOthers || further.length === 0) return [...this.#known, ...further];
+    // A follower lists the leader first and itself last. The leader has to be next, because an outdated manager at a
+    // further address would send the node back to that follower again and again.
+    return [...this.#known, known, ...further];
   }
 }

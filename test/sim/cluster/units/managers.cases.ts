@@ -92,6 +92,34 @@ scenario(
 );
 
 scenario(
+  "a manager that was demoted during a cut of over a minute becomes a worker, if it meets a follower first",
+  { nodes: 3, managers: 3 },
+  async ({ cluster, converge }) => {
+    await converge();
+    const { world, leader = assert.fail() } = cluster;
+    // Without a leader, a manager's own port names the next node in the order of the IDs.
+    const ring = cluster.nodes.toSorted((a, b) => (a.nodeID < b.nodeID ? -1 : 1));
+    const [away = assert.fail(), follower = assert.fail()] = [...ring, ...ring].slice(
+      ring.indexOf(leader) + 1,
+    );
+    const ends = [follower, leader].map(({ host }) =>
+      world.network.impair(away.host, host, { loss: 1 }),
+    );
+    await world.sleep(5_000);
+    await setRole(cluster, leader, away, "worker");
+    await world.sleep(50_000);
+    for (const end of ends) {
+      await world.sleep(10_000);
+      end();
+    }
+    // One attempt may still time out. Three more follow, each after 5 s at most.
+    await world.sleep(21_000);
+    assert.equal(away.weft?.life.running?.state.role, "worker");
+    await converge();
+  },
+);
+
+scenario(
   "a write gets its answer from a leader that stalls after its handover",
   { nodes: 3, managers: 3 },
   async ({ cluster, converge }) => {
