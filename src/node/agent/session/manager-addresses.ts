@@ -97,16 +97,16 @@ export class ManagerAddresses {
   #candidates(): readonly string[] {
     const { clock, managers, undecryptableHosts } = this.#init;
     if (clock.monotonic() - this.#contactAt < SEARCH_MS) return this.#known;
-    const [known = ""] = this.#known;
+    const [first = ""] = this.#known;
     const others = undecryptableHosts()
       .slice(0, UNDECRYPTABLE_HOSTS_MAX)
-      .map((host) => elsewhere(known, host));
+      .map((host) => elsewhere(first, host));
     const further = [...new Set([...managers, ...others])].filter(
       (addr) => !this.#known.includes(addr),
     );
     if (!this.hasOthers || further.length === 0) return [...this.#known, ...further];
     // A follower lists the leader first and itself last. The leader has to be next, because an outdated manager at a
     // further address would send the node back to that follower again and again.
-    return [...this.#known, known, ...further];
+    return [...this.#known, first, ...further];
   }
 }
