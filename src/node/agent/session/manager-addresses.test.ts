@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { hostOf } from "../../../base/net/host-port.ts";
 import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import { ManagerAddresses } from "./manager-addresses.ts";
 
@@ -27,9 +28,56 @@ test("a searching node tries the leader that a manager has named, and then all o
   });
   clock.advance(60_000);
   addresses.setManagers(["leader:1", "third:1", "other:1"], "other:1");
-  const tried = Array.from({ length: 6 }, () => {
+  const tried = Array.from({ length: 5 }, () => {
     addresses.tryAnother();
     return addresses.next;
   });
-  assert.deepEqual([...new Set(tried)], ["leader:1", "own:1", "restored:1", "third:1", "other:1"]);
+  assert.deepEqual(tried, ["leader:1", "third:1", "own:1", "restored:1", "other:1"]);
 });
+
+/** Each manager that answers has its list here. The other addresses are silent. */
+const CYCLES: Record<string, Record<string, string>> = {
+  "three managers have no leader": { a: "b c a", b: "c a b", c: "a b c" },
+  "two followers name each other": { a: "b c a", b: "a c b" },
+  "the node's own port leads back to a manager whose successor is silent": {
+    own: "b c d e a",
+    a: "b c d e a",
+    b: "c d e a b",
+  },
+};
+
+for (const [name, lists] of Object.entries(CYCLES)) {
+  test(`a searching node keeps trying every address if ${name}`, () => {
+    const hosts = new Set(["own", "restored", ...(lists["a"]?.split(" ") ?? [])]);
+    const attempt = search(lists, () => ["restored"]);
+    for (let round = 0; round < 5; round++)
+      assert.deepEqual(new Set(Array.from({ length: 3 * hosts.size }, attempt)), hosts);
+  });
+}
+
+test("ever new unknown hosts do not keep a searching node from its managers", () => {
+  let count = 0;
+  const attempt = search({ a: "b c a" }, () => [`stranger${count++}`]);
+  for (let round = 0; round < 5; round++) {
+    const tried = Array.from({ length: 15 }, attempt);
+    for (const host of ["a", "b", "c", "own"]) assert.ok(tried.includes(host), `${tried}`);
+  }
+});
+
+/** The node has lost its session with "a" a minute ago. The function makes one attempt, and returns its host. */
+function search(lists: Record<string, string>, undecryptableHosts: () => string[]) {
+  const clock = new FakeClock();
+  const addresses = new ManagerAddresses({ clock, managers: ["own:1"], undecryptableHosts });
+  const hearFrom = (host: string) => {
+    const listed = lists[host]?.split(" ").map((each) => `${each}:1`);
+    if (listed !== undefined) addresses.setManagers(listed, `${host}:1`);
+  };
+  hearFrom("a");
+  clock.advance(60_000);
+  return () => {
+    addresses.tryAnother();
+    const host = hostOf(addresses.next ?? "");
+    hearFrom(host);
+    return host;
+  };
+}

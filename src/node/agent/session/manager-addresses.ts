@@ -6,6 +6,8 @@ import { elsewhere, hostOf } from "../../../base/net/host-port.ts";
 const SEARCH_MS = 60_000;
 /** Unknown hosts that are tried as a manager. Any host can pretend to be one. */
 const UNDECRYPTABLE_HOSTS_MAX = 3;
+/** Redirects can form a cycle. An address that they have left out for this many rounds comes next. */
+const MISSED_ROUNDS_MAX = 2;
 
 export interface ManagerAddressesInit {
   readonly clock: Clock;
@@ -18,7 +20,9 @@ export interface ManagerAddressesInit {
 export class ManagerAddresses {
   readonly #init: ManagerAddressesInit;
   #known: readonly string[];
-  #next = 0;
+  #next: string | undefined;
+  /** For each address of the search: the attempts since its last one. */
+  #waits = new Map<string, number>();
   /** When the last session ended, or this object was made. */
   #contactAt: number;
   /** The cluster has several managers. The session is with the leader. */
@@ -27,6 +31,7 @@ export class ManagerAddresses {
   constructor(init: ManagerAddressesInit) {
     this.#init = init;
     this.#known = init.managers;
+    this.#next = init.managers[0];
     this.#contactAt = init.clock.monotonic();
   }
 
@@ -36,24 +41,26 @@ export class ManagerAddresses {
   }
 
   get next(): string | undefined {
-    const candidates = this.#candidates();
-    return candidates[this.#next % candidates.length];
+    return this.#next;
   }
 
   /** A session has ended. */
   noteContact(): void {
     this.#contactAt = this.#init.clock.monotonic();
+    this.#waits.clear();
   }
 
+  /** At first the node tries only the last known addresses, because most managers are back soon. */
   tryAnother(): void {
-    this.#next += 1;
+    const isSearching = this.#init.clock.monotonic() - this.#contactAt >= SEARCH_MS;
+    this.#next = isSearching ? this.#continueSearch() : this.#successorIn(this.#known);
   }
 
   /** `foundAt` stays known, because the advertised address may not be reachable from here. */
   setManagers(advertised: readonly string[], foundAt: string): void {
     this.hasOthers = advertised.length > 1;
     this.#known = [...new Set([...advertised, foundAt])];
-    this.#next = this.#known.indexOf(foundAt);
+    this.#next = foundAt;
   }
 
   /** A host has moved. If a manager runs there, it may be at the new address. */
@@ -71,13 +78,12 @@ export class ManagerAddresses {
     if (at === -1) return;
     const missing = this.#init.managers.filter((addr) => !this.#known.includes(addr));
     this.#known = this.#known.toSpliced(at, 0, ...missing);
-    this.#next = at + missing.length;
   }
 
   /** Makes this address the next one. */
   tryAddress(addr: string): void {
     this.#known = [...new Set([addr, ...this.#known])];
-    this.#next = 0;
+    this.#next = addr;
   }
 
   /** Whether a manager is known at this host. */
@@ -86,17 +92,29 @@ export class ManagerAddresses {
   }
 
   tryHost(host: string): void {
-    this.#next = this.#known.findIndex((addr) => hostOf(addr) === host);
+    this.#next = this.#known.find((addr) => hostOf(addr) === host);
+  }
+
+  #successorIn(ring: readonly string[]): string | undefined {
+    return ring[(ring.indexOf(this.#next ?? "") + 1) % ring.length];
+  }
+
+  /** Counts the failed attempt, and returns the address for the next one. */
+  #continueSearch(): string | undefined {
+    const ring = this.#candidates();
+    const waitOf = (addr: string): number => this.#waits.get(addr) ?? 0;
+    this.#waits = new Map(ring.map((addr) => [addr, addr === this.#next ? 0 : waitOf(addr) + 1]));
+    const overdue = ring.find((addr) => waitOf(addr) >= MISSED_ROUNDS_MAX * ring.length);
+    return overdue ?? this.#successorIn(ring);
   }
 
   /**
-   * At first only the last known addresses, because most managers are back soon. An earlier manager's host may have been
-   * repaired since then, with an old store. A manager that was restored on another host gossips with old keys, so the gossip
-   * cannot name it. Certificates prove that a manager is the right one.
+   * The addresses of the search. An earlier manager's host may have been repaired, with an old store. A manager that was
+   * restored on another host gossips with old keys, so the gossip cannot name it. Certificates prove that a manager is the
+   * right one.
    */
   #candidates(): readonly string[] {
-    const { clock, managers, undecryptableHosts } = this.#init;
-    if (clock.monotonic() - this.#contactAt < SEARCH_MS) return this.#known;
+    const { managers, undecryptableHosts } = this.#init;
     const [first = ""] = this.#known;
     const others = undecryptableHosts()
       .slice(0, UNDECRYPTABLE_HOSTS_MAX)
@@ -104,9 +122,7 @@ export class ManagerAddresses {
     const further = [...new Set([...managers, ...others])].filter(
       (addr) => !this.#known.includes(addr),
     );
-    if (!this.hasOthers || further.length === 0) return [...this.#known, ...further];
-    // A follower lists the leader first and itself last. The leader has to be next, because an outdated manager at a
-    // further address would send the node back to that follower again and again.
-    return [...this.#known, first, ...further];
+    // A follower lists the leader first and itself last. No further address may come between the follower and the leader.
+    return this.#known.toSpliced(-1, 0, ...further);
   }
 }
