@@ -95,6 +95,12 @@ export class Life implements AsyncDisposable {
     return [...this.#watch.take(), ...this.#found.splice(0)];
   }
 
+  /** Ends the watch, and returns the remaining faults. A check that is still running can find a breach. */
+  async finish(): Promise<readonly Fault[]> {
+    await this.#watch[Symbol.asyncDispose]();
+    return this.takeFaults();
+  }
+
   /** The checks that were the last to pass, if they needed several rounds. */
   takeAwaited(): readonly string[] {
     return this.#awaited.splice(0).slice(0, AWAITED_SHOWN_MAX);

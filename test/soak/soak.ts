@@ -9,6 +9,7 @@ import type { Engines } from "../../src/lab/engines.ts";
 import { LabError } from "../../src/lab/errors.ts";
 import { chance, fork } from "../sim/cluster/world/chance.ts";
 import { EarlierVersion, PREVIOUS_RELEASE } from "../support/earlier-version.ts";
+import type { Fault } from "./checks/fault.ts";
 import { harmFaults } from "./checks/harm.ts";
 import { PRESENT, SERVICES, SoakCluster } from "./cluster.ts";
 import { LIFE_IMAGES, Life } from "./life.ts";
@@ -86,8 +87,12 @@ export async function soak(
     const faults = [...(life?.takeFaults() ?? []), ...excess];
     results.push({ ...result, faults });
     const awaited = (life?.takeAwaited() ?? []).map((line) => `         ${line}`);
-    say([...describeResult(result), ...awaited, ...describeFaults(faults)]);
+    say([...describeResult(result), ...awaited]);
+    report(faults);
+  };
+  const report = (faults: readonly Fault[]) => {
     if (faults.length === 0) return;
+    say(describeFaults(faults));
     const notes = [
       ...(life?.stacks.describe() ?? []),
       `the machine's load is ${loadavg()[0]} on ${availableParallelism()} processors`,
@@ -113,8 +118,12 @@ export async function soak(
   const over = AbortSignal.timeout(init.minutes * 60_000);
   for (let count = 0; count < init.operations && !over.aborted; count++)
     await run(draw(init.only[count % init.only.length]));
-  if (life !== undefined) say([`${life.checks.rows.count} committed rows`]);
-  return results;
+  const last = results.at(-1);
+  if (life === undefined || last === undefined) return results;
+  const late = await life.finish();
+  report(late);
+  say([`${life.checks.rows.count} committed rows`]);
+  return results.with(-1, { ...last, faults: [...last.faults, ...late] });
 }
 
 /** The lab removes its own files at the end. Returns the directory. */

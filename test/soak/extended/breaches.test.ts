@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { setImmediate } from "node:timers/promises";
 import { seededRandom } from "../../../src/base/testing/seeded-random.ts";
 import { until } from "../../../src/lab/until.ts";
 import { appProbes, isForbidden, type Surroundings } from "../checks/app-probes.ts";
@@ -33,6 +34,12 @@ test("a breach between two rounds of checks counts", async () => {
   await using life = lifeWith([async () => rounds.shift() ?? []]);
   await until(() => rounds.length === 0, { what: "three looks" });
   assert.deepEqual(expectations(life), [BREACH.expected]);
+});
+
+test("a breach counts if its check is still running at the end", async () => {
+  await using life = lifeWith([() => setImmediate([BREACH])]);
+  const found = (await life.finish()).map(({ expected }) => expected);
+  assert.deepEqual(found, [BREACH.expected]);
 });
 
 test("only a task from before a port was closed may still answer there", () => {
