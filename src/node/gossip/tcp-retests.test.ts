@@ -70,8 +70,9 @@ test("nineteen closed ports cost no more connections than one", async () => {
 });
 
 test("a member that has left gets no more pings", async () => {
-  const { others, pass } = await behindFirewall(1);
+  const { clock, others, pass } = await behindFirewall(1);
   await Promise.all([others[0]?.leave(), pass(8)]);
+  assert.ok(!clock.pending().includes("gossip retest"));
   assert.equal(await pass(15), 1, "only the regular exchange");
 });
 
