@@ -39,6 +39,7 @@ test("a searching node tries the leader that a manager has named, and then all o
 const CYCLES: Record<string, Record<string, string>> = {
   "three managers have no leader": { a: "b c a", b: "c a b", c: "a b c" },
   "two followers name each other": { a: "b c a", b: "a c b" },
+  "an outdated manager omits one": { a: "b c a", b: "a b", own: "b c a" },
   "the node's own port leads back to a manager whose successor is silent": {
     own: "b c d e a",
     a: "b c d e a",
@@ -64,7 +65,7 @@ test("ever new unknown hosts do not keep a searching node from its managers", ()
   }
 });
 
-/** The node has lost its session with "a" a minute ago. The function makes one attempt, and returns its host. */
+/** The node has lost its session with "a" a minute ago. The returned function makes one attempt, and returns its host. */
 function search(lists: Record<string, string>, undecryptableHosts: () => string[]) {
   const clock = new FakeClock();
   const addresses = new ManagerAddresses({ clock, managers: ["own:1"], undecryptableHosts });

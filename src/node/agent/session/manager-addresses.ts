@@ -6,8 +6,13 @@ import { elsewhere, hostOf } from "../../../base/net/host-port.ts";
 const SEARCH_MS = 60_000;
 /** Unknown hosts that are tried as a manager. Any host can pretend to be one. */
 const UNDECRYPTABLE_HOSTS_MAX = 3;
-/** Redirects can form a cycle. An address that they have left out for this many rounds comes next. */
+/**
+ * Redirects can form a cycle, so an address that was not tried for this many rounds comes next. A round has as many
+ * attempts as there are addresses.
+ */
 const MISSED_ROUNDS_MAX = 2;
+/** An outdated manager's list can omit the leader. This many omitted addresses keep their waits. */
+const OMITTED_MAX = 16;
 
 export interface ManagerAddressesInit {
   readonly clock: Clock;
@@ -21,7 +26,7 @@ export class ManagerAddresses {
   readonly #init: ManagerAddressesInit;
   #known: readonly string[];
   #next: string | undefined;
-  /** For each address of the search: the attempts since its last one. */
+  /** For each address of the search: the attempts since it was last tried. */
   #waits = new Map<string, number>();
   /** When the last session ended, or this object was made. */
   #contactAt: number;
@@ -103,7 +108,8 @@ export class ManagerAddresses {
   #continueSearch(): string | undefined {
     const ring = this.#candidates();
     const waitOf = (addr: string): number => this.#waits.get(addr) ?? 0;
-    this.#waits = new Map(ring.map((addr) => [addr, addr === this.#next ? 0 : waitOf(addr) + 1]));
+    const kept = [...new Set([...ring, ...this.#waits.keys()])].slice(0, ring.length + OMITTED_MAX);
+    this.#waits = new Map(kept.map((addr) => [addr, addr === this.#next ? 0 : waitOf(addr) + 1]));
     const overdue = ring.find((addr) => waitOf(addr) >= MISSED_ROUNDS_MAX * ring.length);
     return overdue ?? this.#successorIn(ring);
   }
@@ -122,7 +128,8 @@ export class ManagerAddresses {
     const further = [...new Set([...managers, ...others])].filter(
       (addr) => !this.#known.includes(addr),
     );
-    // A follower lists the leader first and itself last. No further address may come between the follower and the leader.
+    // A follower lists the leader first and itself last. Further addresses go before the last one, so that the leader
+    // comes right after the follower in the ring.
     return this.#known.toSpliced(-1, 0, ...further);
   }
 }
