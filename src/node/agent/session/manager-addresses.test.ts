@@ -61,7 +61,7 @@ test("ever new unknown hosts do not keep a searching node from its managers", ()
   const attempt = search({ a: "b c a" }, () => [`stranger${count++}`]);
   for (let round = 0; round < 5; round++) {
     const tried = Array.from({ length: 15 }, attempt);
-    for (const host of ["a", "b", "c", "own"]) assert.ok(tried.includes(host), `${tried}`);
+    for (const host of ["a", "b", "c", "own"]) assert.ok(tried.includes(host), tried.join(" "));
   }
 });
 
