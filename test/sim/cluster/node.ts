@@ -20,7 +20,7 @@ import { FakeProxy } from "../../../src/node/proxy/testing/fake-proxy.ts";
 import { ENGINE_SOCKET, Engine } from "./edges/engine.ts";
 import { Kernel } from "./edges/kernel.ts";
 import { SimLAN } from "./edges/lan.ts";
-import { remote } from "./edges/remote.ts";
+import { RemoteClient, remote } from "./edges/remote.ts";
 import { plugins, STORAGE_PLUGINS, serveStorage } from "./edges/storage.ts";
 import { tunnelProbe } from "./edges/tunnel.ts";
 import { installEtcd } from "./etcd/program.ts";
@@ -31,6 +31,7 @@ import type { SimProcess } from "./world/process.ts";
 const DATA_DIR = "/var/lib/weft";
 const STATE_FILE = `${DATA_DIR}/node.json`;
 /** As in daemon/daemon.ts. */
+const ENGINE_LEFT_MS = 1_000;
 const STOP_MS_MAX = 30_000;
 const TASKS_ENDED_MS_MAX = 15_000;
 /** systemd starts a daemon again after this time, if its start has failed. */
@@ -167,6 +168,7 @@ export class SimNode {
   /** The part of daemon/daemon.ts that does not concern the real host: locks, signals, systemd and the Engine's socket. */
   async #main(process: SimProcess): Promise<void> {
     const { clock, random, log } = process;
+    const engineClient = new RemoteClient();
     const weft = new WeftNode(
       {
         ...fakeHostParts(),
@@ -174,7 +176,7 @@ export class SimNode {
         random,
         log,
         plugins,
-        runtime: remote(this.engine, () => this.services),
+        runtime: remote(this.engine, () => this.services, engineClient),
         keeper: remote(this.keeper, () => this.services),
         datapath: this.kernel as unknown as Datapath,
         lan: this.lan,
@@ -214,6 +216,7 @@ export class SimNode {
       if (isHostStopping && member) await within(clock, TASKS_ENDED_MS_MAX, member.endTasks());
       listener.close();
       await api.stop();
+      clock.timer("engine left", ENGINE_LEFT_MS, () => engineClient.close());
       await weft.life.stop();
     };
   }

@@ -8,37 +8,69 @@ const SOCKET_MS = 0.1;
 type Method = (...args: unknown[]) => unknown;
 
 /** Each method runs in the process that `owner` returns. It continues there if the caller ends. */
-export function remote<T extends object>(object: T, owner: () => SimProcess): T {
+export function remote<T extends object>(
+  object: T,
+  owner: () => SimProcess,
+  client = new RemoteClient(),
+): T {
   return new Proxy(object, {
     get(_, name) {
       const method = Reflect.get(object, name) as Method | undefined;
       if (typeof method !== "function") return undefined;
       const isStream = method.constructor.name === "AsyncGeneratorFunction";
       return (...args: unknown[]) =>
-        (isStream ? stream : request)(owner(), (own) => method.apply(object, own), args);
+        (isStream ? stream : request)(client, owner(), (own) => method.apply(object, own), args);
     },
   });
 }
 
-async function call<T>(owner: SimProcess, work: () => T): Promise<Awaited<T>> {
-  try {
-    return await owner.call(work, SOCKET_MS);
-  } catch (error) {
-    throw error instanceof ProcessEndedError ? new UnavailableError(error.message) : error;
+/** The caller's connections to the owner. */
+export class RemoteClient {
+  readonly #waiting = new Set<(error: Error) => void>();
+  #closed: UnavailableError | undefined;
+
+  async call<T>(owner: SimProcess, work: () => T): Promise<Awaited<T>> {
+    if (this.#closed !== undefined) throw this.#closed;
+    const { promise, resolve, reject } = Promise.withResolvers<T>();
+    this.#waiting.add(reject);
+    owner.call(work, SOCKET_MS).then(resolve, reject);
+    try {
+      return await promise;
+    } catch (error) {
+      throw error instanceof ProcessEndedError ? new UnavailableError(error.message) : error;
+    } finally {
+      this.#waiting.delete(reject);
+    }
+  }
+
+  /** Present and later calls fail. The owner finishes what it has begun. */
+  close(): void {
+    this.#closed = new UnavailableError("the client is closed");
+    for (const reject of this.#waiting) reject(this.#closed);
   }
 }
 
-async function request(owner: SimProcess, method: (args: unknown[]) => unknown, args: unknown[]) {
+async function request(
+  client: RemoteClient,
+  owner: SimProcess,
+  method: (args: unknown[]) => unknown,
+  args: unknown[],
+) {
   using signals = new Signals(owner);
   const own = args.map((arg) => signals.replaceIn(arg));
-  return await call(owner, () => method(own));
+  return await client.call(owner, () => method(own));
 }
 
-async function* stream(owner: SimProcess, method: (args: unknown[]) => unknown, args: unknown[]) {
+async function* stream(
+  client: RemoteClient,
+  owner: SimProcess,
+  method: (args: unknown[]) => unknown,
+  args: unknown[],
+) {
   using signals = new Signals(owner);
   const items = method(args.map((arg) => signals.replaceIn(arg))) as AsyncIterator<unknown>;
   for (;;) {
-    const next = await call(owner, () => items.next());
+    const next = await client.call(owner, () => items.next());
     if (next.done === true) return;
     yield next.value;
   }

@@ -1,0 +1,33 @@
+/** The simulated daemon has to stop as the real one does, which `test/e2e/slow/host-failures.test.ts` tests. */
+import assert from "node:assert/strict";
+import { create } from "../operations/services.ts";
+import { webSpec } from "../operations/specs.ts";
+import { scenario } from "../scenario.ts";
+
+/** The managers wait 5 s for a restarting daemon, and its next start can take 3 s. */
+const STOPPED_MS_MAX = 2_000;
+
+scenario(
+  "a daemon stops without waiting for a task's grace period",
+  { nodes: 2, managers: 1 },
+  async ({ cluster, random, converge }) => {
+    const { world } = cluster;
+    await converge();
+    await create(cluster, random, webSpec(2, "checked:latest"));
+    await converge();
+    const [node = assert.fail()] = cluster.nodes;
+    const [program = assert.fail()] = node.engine.programs.values();
+    program.isHanging = true;
+    node.services.post(0, () => node.engine.setHealth(program.config.taskID, "unhealthy"));
+    await world.sleep(2_000);
+    assert.ok(!program.isListening, "the task has its stop signal");
+
+    const from = world.now;
+    assert.equal(await node.stopDaemon(), undefined);
+    assert.ok(world.now - from < STOPPED_MS_MAX, `the stop takes ${world.now - from} ms`);
+    assert.ok(!program.hasEnded, "the task keeps its grace period");
+    node.startDaemon();
+    await converge();
+    assert.ok(program.hasEnded);
+  },
+);
