@@ -106,7 +106,7 @@ export class Engine extends FakeRuntime {
     const neededMs = program.isHanging
       ? Number.POSITIVE_INFINITY
       : duration(this.#random, stopMs / 10, stopMs);
-    await this.#host.world.sleep(Math.min(neededMs, graceMs));
+    await program.untilEnded(Math.min(neededMs, graceMs));
     if (!program.hasEnded) this.exit(taskID, neededMs > graceMs ? 137 : codeOnSignal);
   }
 

@@ -2,6 +2,7 @@
 import type { ContainerConfig } from "../../../../src/node/runtime/runtime.ts";
 import type { FakeProgram } from "../../../../src/node/runtime/testing/fake-runtime.ts";
 import type { Host } from "../world/host.ts";
+import { currentProcess } from "../world/process.ts";
 
 /** Programs listen on this port, unless their image has another. */
 export const TARGET_PORT = 80;
@@ -44,6 +45,7 @@ export class Program {
   isHanging = false;
   /** The clients' ports of open connections. */
   readonly #clients = new Set<number>();
+  readonly #onEnd = new Set<() => void>();
   readonly #group: string;
   #cpuMs = 0;
   #isListening = false;
@@ -113,9 +115,21 @@ export class Program {
     };
   }
 
+  /** Resolves at the program's end, or after this time. */
+  async untilEnded(timeoutMs: number): Promise<void> {
+    const caller = currentProcess();
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const wake = () => void caller.post(0, resolve);
+    this.#onEnd.add(wake);
+    caller.post(timeoutMs, resolve);
+    await promise;
+    this.#onEnd.delete(wake);
+  }
+
   end(): void {
     this.#isListening = false;
     this.#hasEnded = true;
+    for (const wake of this.#onEnd) wake();
     this.#files.rm(`/proc/${this.pid}`, { recursive: true, force: true });
   }
 

@@ -1,5 +1,6 @@
 /** The simulated daemon has to stop as the real one does, which `test/e2e/slow/host-failures.test.ts` tests. */
 import assert from "node:assert/strict";
+import { DEFAULT_STOP_GRACE_MS } from "../../../../src/shared/cluster/services/service-defaults.ts";
 import { create } from "../operations/services.ts";
 import { webSpec } from "../operations/specs.ts";
 import { scenario } from "../scenario.ts";
@@ -27,7 +28,10 @@ scenario(
     assert.ok(world.now - from < STOPPED_MS_MAX, `the stop takes ${world.now - from} ms`);
     assert.ok(!program.hasEnded, "the task keeps its grace period");
     node.startDaemon();
+    await world.sleep(from + DEFAULT_STOP_GRACE_MS - world.now);
+    assert.ok(program.hasEnded, "the first grace period counts");
+    const { tasks } = node.weft?.life.running?.member.agent.facts.now ?? assert.fail();
+    assert.equal(tasks.get(program.config.taskID)?.status.state, "failed");
     await converge();
-    assert.ok(program.hasEnded);
   },
 );
