@@ -26,19 +26,22 @@ export function floatingReturns(cluster: Cluster): Check {
   const troubledAt = new Map<SimNode, number>();
 
   /** The former nodes of a host are members too, but only the other hosts have them as peers. */
-  function membersFor({ kernel: { view }, host }: SimNode): number {
-    if (view === undefined) return Number.POSITIVE_INFINITY;
-    const own = cluster.nodes
-      .flatMap(({ kernel }) => kernel.view?.peers ?? [])
-      .filter(({ underlayAddress }) => underlayAddress === host.address);
-    return new Set([view.self, ...view.peers, ...own].map(({ nodeID }) => nodeID)).size;
+  function countMembers(): ReadonlyMap<SimNode, number> {
+    const peers = cluster.nodes.flatMap(({ kernel }) => kernel.view?.peers ?? []);
+    const byHost = Map.groupBy(peers, ({ underlayAddress }) => underlayAddress);
+    const membersFor = ({ kernel: { view }, host }: SimNode) => {
+      if (view === undefined) return Number.POSITIVE_INFINITY;
+      const own = byHost.get(host.address) ?? [];
+      return new Set([view.self, ...view.peers, ...own].map(({ nodeID }) => nodeID)).size;
+    };
+    return new Map(cluster.nodes.map((node) => [node, membersFor(node)]));
   }
 
-  function isInMajority(node: SimNode): boolean {
-    const members = membersFor(node);
+  function isInMajority(node: SimNode, counts: ReadonlyMap<SimNode, number>): boolean {
+    const members = counts.get(node) ?? Number.POSITIVE_INFINITY;
     const isSound = (other: SimNode) =>
       isAwake(other) &&
-      membersFor(other) === members &&
+      counts.get(other) === members &&
       world.network.isSound(node.host, other.host) &&
       world.network.isSound(other.host, node.host);
     return (
@@ -71,8 +74,9 @@ export function floatingReturns(cluster: Cluster): Check {
       const before = tenures;
       tenures = tenuresNow();
       if (before.length + tenures.length === 0) return troubledAt.clear();
+      const counts = countMembers();
       for (const node of cluster.nodes) {
-        if (!troubledAt.has(node) || !isInMajority(node)) troubledAt.set(node, world.now);
+        if (!troubledAt.has(node) || !isInMajority(node, counts)) troubledAt.set(node, world.now);
       }
       const calmMs = (node: SimNode) => world.now - (troubledAt.get(node) ?? world.now);
       for (const { node, address, beats } of before) {
