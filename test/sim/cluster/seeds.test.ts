@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { test } from "node:test";
 import { promisify } from "node:util";
+import { queryObjects } from "node:v8";
 import { NODE } from "../../../src/lab/node-command.ts";
 
 // The product has to load after the platform.
@@ -11,6 +12,7 @@ const { runSeed, simulate } = await import("./run.ts");
 const { failureText, replayText } = await import("./report.ts");
 const { create } = await import("./operations/services.ts");
 const { webSpec } = await import("./operations/specs.ts");
+const { World } = await import("./world/world.ts");
 
 /** The sizes are fixed, so that this file costs about the same when a change gives the seeds another meaning. */
 const RUNS = [
@@ -55,4 +57,16 @@ test("a broken promise ends the run, with its seed and the last steps", async ()
   assert.match(cause, /^seed 7 fails at .* a client of web1 at n1:8080 is refused/);
   assert.ok(history.some((line) => line.includes("docker service create")));
   assert.equal(replayText(outcome), "replay it with: make sim SEED=7 SIZE=1/1");
+});
+
+test("finished runs leave the memory, so that a search can last a night", async () => {
+  const worldsAfter = async (seeds: number[]) => {
+    for (const seed of seeds)
+      await simulate({ seed, size: { nodes: 1, managers: 1 } }, ({ converge }) => converge());
+    return queryObjects(World, { format: "count" });
+  };
+  const before = await worldsAfter([1]);
+  const added = (await worldsAfter([2, 3, 4])) - before;
+  // The stack can still refer to the last run.
+  assert.ok(added <= 1, `${added} of 3 runs are still in memory`);
 });

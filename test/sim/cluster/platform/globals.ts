@@ -1,4 +1,5 @@
 /** The global sources of time and chance. Within a simulated process they follow the world. Elsewhere they are real. */
+import { getEventListeners } from "node:events";
 import { type Clock, systemClock, type Timer } from "../../../../src/base/clock.ts";
 import { runningProcess, type SimProcess } from "../world/process.ts";
 import { connect } from "./net.ts";
@@ -44,6 +45,11 @@ function divert<Args extends unknown[]>(
   Reflect.set(owner, name, diverted);
 }
 
+function removeListeners(signal: AbortSignal): void {
+  for (const listener of getEventListeners(signal, "abort"))
+    signal.removeEventListener("abort", listener as Callback);
+}
+
 export function installGlobals(): void {
   divert(globalThis, "setTimeout", (process, run: Callback, ms: number, ...args: unknown[]) =>
     handleOf(process.timer(ms, () => run(...args))),
@@ -59,6 +65,11 @@ export function installGlobals(): void {
     process.timer(delayMs, () => late.abort(new DOMException("timed out", "TimeoutError")));
     return late.signal;
   });
+  // Node.js keeps a combined signal while it has a listener, and the listener would keep its whole world in memory.
+  const combine = AbortSignal.any;
+  divert(AbortSignal, "any", ({ world }, signals: AbortSignal[]) =>
+    world.resources.adopt(combine(signals), removeListeners),
+  );
   // Timers that fire together are state of that module, which all processes would share.
   divert(systemClock, "timer", ({ clock }, ...timer: Parameters<Clock["timer"]>) =>
     clock.timer(...timer),

@@ -32,6 +32,8 @@ export class World {
   readonly history = new History(() => this.now);
   readonly network: Network;
   readonly hosts: Host[] = [];
+  /** Disposed when the run ends. */
+  readonly resources = new DisposableStack();
   readonly #queue = new EventHeap();
   #eventsAtOnce = 0;
   #end: { readonly error: unknown } | { readonly value: unknown } | undefined;
@@ -76,6 +78,7 @@ export class World {
     });
     using _ = onUncaught((error) => this.#onUncaught(error));
     while (this.#end === undefined) await this.#turn();
+    this.resources.dispose();
     if ("error" in this.#end) throw this.#end.error;
     return this.#end.value as T;
   }
