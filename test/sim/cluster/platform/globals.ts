@@ -66,7 +66,7 @@ export function installGlobals(): void {
     return late.signal;
   });
   // Node.js keeps a combined signal while it has a listener, and the listener would keep its whole world in memory.
-  const combine = AbortSignal.any;
+  const combine = AbortSignal.any.bind(AbortSignal);
   divert(AbortSignal, "any", ({ world }, signals: AbortSignal[]) =>
     world.resources.adopt(combine(signals), removeListeners),
   );
