@@ -29,7 +29,7 @@ const ORDERS: Readonly<Record<string, readonly (readonly string[])[]>> = {
     ["causes"],
     ["rebalancer", "volume-moves"],
   ],
-  "src/node": [["datapath", "gossip", "keeper", "runtime"], ["proxy"], ["floating"], ["agent"]],
+  "src/node": [["datapath", "gossip", "keeper", "engine"], ["proxy"], ["floating"], ["agent"]],
   "src/node/datapath": [
     ["desired"],
     ["plan"],

@@ -21,14 +21,14 @@ import { hostKeeper, KeeperWatchdog } from "../node/agent/keeper-watchdog.ts";
 import type { ZoneInit } from "../node/agent/mesh/answered-names.ts";
 import { taskProbes } from "../node/agent/tasks/findings/task-probes.ts";
 import { openDatapath, SYSCTL_IP_FORWARD } from "../node/datapath/index.ts";
+import { DockerEngine } from "../node/engine/docker/docker-engine.ts";
+import { DockerPlugins } from "../node/engine/docker/docker-plugins.ts";
+import { EngineClient } from "../node/engine/docker/engine-client.ts";
 import { HostHandover } from "../node/floating/flows/host-handover.ts";
 import { userProgram } from "../node/floating/user-program.ts";
 import { keeperVersion } from "../node/keeper/keeper-version.ts";
 import { ensureKeeper } from "../node/keeper/launch.ts";
 import { ManagedHAProxy } from "../node/proxy/managed-haproxy.ts";
-import { DockerPlugins } from "../node/runtime/docker/docker-plugins.ts";
-import { DockerRuntime } from "../node/runtime/docker/docker-runtime.ts";
-import { EngineClient } from "../node/runtime/docker/engine-client.ts";
 import type { GenericResource } from "../shared/cluster/objects.ts";
 import { systemdSocket } from "./api/server/listeners.ts";
 import { ApiServer, type TlsFiles } from "./api/server/server.ts";
@@ -114,9 +114,9 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
   // Fails before a keeper is started, which needs the library too.
   libnftables();
   const isEngineStopped = engineUnitCheck({ socketPath, run: runTool });
-  const engine = new EngineClient({ socketPath, isEngineStopped });
+  const engineClient = new EngineClient({ socketPath, isEngineStopped });
   const isMember = existsSync(join(dataDir, "node.json"));
-  await refuseSwarmEngine(engine, log, isMember);
+  await refuseSwarmEngine(engineClient, log, isMember);
   const { executable, logLevel, floatingProgram } = options;
   const keeperOptions = { dataDir, version: keeperVersion(), executable, log, logLevel };
   await using started = new AsyncDisposableStack();
@@ -126,7 +126,7 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
   started.defer(() => watchdog.stop());
   const keeper = await ensureKeeper({ ...keeperOptions, engineSocket: socketPath });
   const forwarding = new HostForwarding({
-    engine,
+    engine: engineClient,
     clock: systemClock,
     log,
     run: runTool,
@@ -149,7 +149,7 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
     stopping.abort();
     await watching;
   });
-  const runtime = new DockerRuntime(
+  const engine = new DockerEngine(
     { clock: systemClock },
     {
       socketPath,
@@ -162,8 +162,8 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
   );
   const node = new WeftNode(
     {
-      runtime,
-      imageStore: runtime.imageStore,
+      engine,
+      imageStore: engine.imageStore,
       keeper,
       ensureKeeper: async () => void (await ensureKeeper(keeperOptions)),
       datapath: kernel.datapath,
@@ -187,8 +187,8 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
           log: log.child("proxy"),
           securedHostsFile: join(dataDir, "agent", "secured-hosts"),
         }),
-      checkHost: () => checkEngine(engine, socketPath),
-      plugins: new DockerPlugins({ engine, clock: systemClock }),
+      checkHost: () => checkEngine(engineClient, socketPath),
+      plugins: new DockerPlugins({ engine: engineClient, clock: systemClock }),
       clock: systemClock,
       random: systemRandom,
       log,
@@ -215,9 +215,9 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
     version: VERSION,
     ...defined({ tls: options.tls }),
   });
-  started.defer(() => runtime.close());
+  started.defer(() => engine.close());
   started.defer(async () => {
-    const leaving = systemClock.timer("engine left", ENGINE_LEFT_MS, () => runtime.close());
+    const leaving = systemClock.timer("engine left", ENGINE_LEFT_MS, () => engine.close());
     await node.life.stop();
     leaving.cancel();
   });

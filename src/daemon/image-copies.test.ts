@@ -18,8 +18,8 @@ import { createMemoryStore } from "../manager/store/testing/memory-store.ts";
 import { ImageArchives } from "../node/agent/images/image-archives.ts";
 import { NodeImages } from "../node/agent/images/node-images.ts";
 import { TaskImage } from "../node/agent/images/task-image.ts";
-import type { EnsureImageInit } from "../node/runtime/runtime.ts";
-import { FakeImages } from "../node/runtime/testing/fake-images.ts";
+import type { EnsureImageInit } from "../node/engine/engine.ts";
+import { FakeImages } from "../node/engine/testing/fake-images.ts";
 import type { ImageCopy } from "../shared/cluster/objects.ts";
 import { makeNode, makeService, makeTask } from "../shared/cluster/testing/factories.ts";
 import { HeldImagesSchema } from "../shared/protocol/gen/weft_pb.ts";
@@ -133,7 +133,7 @@ async function cluster(t: TestContext, ...holders: readonly string[]) {
       if (!isPulled) init?.onPullFailed?.("denied", machine !== "x86_64");
     };
     const image = new TaskImage(
-      { runtime: { ensureImage }, images: nodes.get(nodeID) ?? assert.fail(), log },
+      { engine: { ensureImage }, images: nodes.get(nodeID) ?? assert.fail(), log },
       { onPullFailed: (reason) => notes.push(reason), onCopy: (copy) => copies.push(copy) },
     );
     let isOver = false;

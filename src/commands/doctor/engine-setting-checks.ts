@@ -1,5 +1,5 @@
 /** Judges the settings of the Docker Engine, from its `GET /info`. Pure. */
-import { settingProblems } from "../../node/runtime/docker/engine-settings.ts";
+import { settingProblems } from "../../node/engine/docker/engine-settings.ts";
 import { decodeInfo } from "../../shared/docker/engine-objects.ts";
 import { type Finding, findingOf, warn } from "./finding.ts";
 

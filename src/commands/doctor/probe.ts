@@ -24,11 +24,11 @@ import {
   readEngineRules,
   readFirewalld,
 } from "../../node/datapath/index.ts";
+import { EngineClient } from "../../node/engine/docker/engine-client.ts";
+import { dataDirectoriesOf, disksOf } from "../../node/engine/docker/engine-disks.ts";
 import { HTTPKeeperClient } from "../../node/keeper/client.ts";
 import { hasSCTP } from "../../node/keeper/ports/sctp-port.ts";
 import { KEEPER_SOCKET, type PortResult } from "../../node/keeper/protocol.ts";
-import { EngineClient } from "../../node/runtime/docker/engine-client.ts";
-import { dataDirectoriesOf, disksOf } from "../../node/runtime/docker/engine-disks.ts";
 import { byReason } from "../../shared/cluster/ports/port-texts.ts";
 import { HTTP_PORT, HTTPS_PORT } from "../../shared/cluster/routes/http-labels.ts";
 import { decodeInfo, type EngineInfo } from "../../shared/docker/engine-objects.ts";

@@ -5,7 +5,7 @@ import { jsonInParts } from "../../base/data/large-json.ts";
 import { writeUserFile } from "../../base/disk/user-files.ts";
 import { ConflictError, InvalidParameterError } from "../../base/errors.ts";
 import { expectedNodeLabel } from "../../manager/store/records/expected-nodes.ts";
-import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
+import type { EngineClient } from "../../node/engine/docker/engine-client.ts";
 import { STAY_ADVICE } from "../../shared/cluster/volumes/local-volumes.ts";
 import { decodeSwarm, type SwarmSecret } from "../../shared/docker/swarm-objects.ts";
 import { COPIED_LABEL } from "./copied-mark.ts";

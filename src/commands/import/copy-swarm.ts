@@ -2,7 +2,7 @@
 
 import type { Json } from "../../base/data/decode.ts";
 import { messageOf } from "../../base/errors.ts";
-import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
+import type { EngineClient } from "../../node/engine/docker/engine-client.ts";
 import { decodeCreated, decodeNetworks } from "../../shared/docker/engine-objects.ts";
 import {
   decodeSecrets,

@@ -1,7 +1,7 @@
 /** Reads and changes a service by the API of either cluster. */
 
 import type { Json } from "../../base/data/decode.ts";
-import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
+import type { EngineClient } from "../../node/engine/docker/engine-client.ts";
 import {
   decodeService,
   type SwarmService,

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
+import type { EngineClient } from "../../node/engine/docker/engine-client.ts";
 import { keepAtHome } from "./keep-at-home.ts";
 import { decodeSnapshot } from "./swarm-snapshot.ts";
 

@@ -2,7 +2,7 @@
  * Keeps the old Swarm's tasks on the host of their data. When that host is drained, they would start elsewhere with an empty
  * volume, and clients would write there.
  */
-import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
+import type { EngineClient } from "../../node/engine/docker/engine-client.ts";
 import { constrained, homeOf } from "./copied-service.ts";
 import type { CopyRow } from "./copy-plan.ts";
 import { editService } from "./edit-service.ts";

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { ConflictError } from "../../base/errors.ts";
 import { pacedClock } from "../../base/testing/paced-clock.ts";
-import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
+import type { EngineClient } from "../../node/engine/docker/engine-client.ts";
 import { type MoveHostInit, moveHost } from "./move-host.ts";
 
 interface Node {

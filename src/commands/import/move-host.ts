@@ -6,7 +6,7 @@ import { type Json, recordOf } from "../../base/data/decode.ts";
 import { toolFailure } from "../../base/disk/files.ts";
 import { ConflictError, messageOf, SystemError, UnavailableError } from "../../base/errors.ts";
 import { runProgram } from "../../base/process/program.ts";
-import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
+import type { EngineClient } from "../../node/engine/docker/engine-client.ts";
 import { decodeContainerRows, decodeNetworks } from "../../shared/docker/engine-objects.ts";
 import {
   decodeNode,

@@ -5,8 +5,8 @@
 import { type Clock, delay } from "../../base/clock.ts";
 import { recordOf } from "../../base/data/decode.ts";
 import { SystemError, UnavailableError } from "../../base/errors.ts";
-import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
-import { demultiplex } from "../../node/runtime/docker/log-frames.ts";
+import type { EngineClient } from "../../node/engine/docker/engine-client.ts";
+import { demultiplex } from "../../node/engine/docker/log-frames.ts";
 import { decodeCreated } from "../../shared/docker/engine-objects.ts";
 import { decodeTasks, type SwarmSecret } from "../../shared/docker/swarm-objects.ts";
 import { READER, readInfo } from "./swarm-snapshot.ts";

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { type Clock } from "../../base/clock.ts";
 import type { Json } from "../../base/data/decode.ts";
 import { pacedClock } from "../../base/testing/paced-clock.ts";
-import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
+import type { EngineClient } from "../../node/engine/docker/engine-client.ts";
 import { decodeServiceSpec } from "../../shared/docker/swarm-objects.ts";
 import { type StartRequest, startServices } from "./start-step.ts";
 

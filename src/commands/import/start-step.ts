@@ -7,7 +7,7 @@ import {
   UnavailableError,
 } from "../../base/errors.ts";
 import { expectedHostnames } from "../../manager/store/records/expected-nodes.ts";
-import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
+import type { EngineClient } from "../../node/engine/docker/engine-client.ts";
 import { decodeInfo } from "../../shared/docker/engine-objects.ts";
 import {
   decodeServices,

@@ -1,7 +1,7 @@
 /** The context that the steps of `weft import` share. */
 import type { Clock } from "../../base/clock.ts";
 import { InvalidParameterError } from "../../base/errors.ts";
-import { EngineClient } from "../../node/runtime/docker/engine-client.ts";
+import { EngineClient } from "../../node/engine/docker/engine-client.ts";
 
 /** The command's process. */
 export interface StepContext {

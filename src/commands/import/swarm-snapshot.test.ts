@@ -5,7 +5,7 @@ import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { EngineClient } from "../../node/runtime/docker/engine-client.ts";
+import { EngineClient } from "../../node/engine/docker/engine-client.ts";
 import { readList } from "./swarm-snapshot.ts";
 
 test("a list of configs may be longer than the Engine's other answers", async (t) => {

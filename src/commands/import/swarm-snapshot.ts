@@ -1,7 +1,7 @@
 /** The objects of a Docker Swarm, as its API returns them. `weft import` copies them, or saves them in a file. */
 
 import { type Json, stringOf } from "../../base/data/decode.ts";
-import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
+import type { EngineClient } from "../../node/engine/docker/engine-client.ts";
 import { PREDEFINED_NETWORKS } from "../../shared/cluster/networks/predefined-networks.ts";
 import {
   type DockerNetwork,

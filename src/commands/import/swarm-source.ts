@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { recordOf } from "../../base/data/decode.ts";
 import { readUserJson } from "../../base/disk/user-files.ts";
 import { InvalidParameterError, messageOf } from "../../base/errors.ts";
-import { EngineClient } from "../../node/runtime/docker/engine-client.ts";
+import { EngineClient } from "../../node/engine/docker/engine-client.ts";
 import { decodeSnapshot, type SwarmSnapshot } from "./swarm-snapshot.ts";
 
 export type SwarmSource = AsyncDisposable &

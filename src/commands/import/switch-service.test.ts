@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Clock } from "../../base/clock.ts";
 import { pacedClock } from "../../base/testing/paced-clock.ts";
-import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
+import type { EngineClient } from "../../node/engine/docker/engine-client.ts";
 import { decodeSnapshot } from "./swarm-snapshot.ts";
 import { startHere } from "./switch-service.ts";
 

@@ -3,7 +3,7 @@
 import { delay } from "../../base/clock.ts";
 import type { Json } from "../../base/data/decode.ts";
 import { messageOf, UnavailableError } from "../../base/errors.ts";
-import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
+import type { EngineClient } from "../../node/engine/docker/engine-client.ts";
 import { LABELS, type Setting } from "../../shared/cluster/labels/label-table.ts";
 import { decodeValue } from "../../shared/cluster/objects/schema.ts";
 import { serviceSpec } from "../../shared/cluster/objects.ts";

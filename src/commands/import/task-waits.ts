@@ -1,7 +1,7 @@
 /** Waits until a service's tasks run or have ended, in either cluster, and shows the progress. */
 import { type Clock, delay } from "../../base/clock.ts";
 import { UnavailableError } from "../../base/errors.ts";
-import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
+import type { EngineClient } from "../../node/engine/docker/engine-client.ts";
 import { decodeTasks, type SwarmTask } from "../../shared/docker/swarm-objects.ts";
 import { inspectService } from "./edit-service.ts";
 

@@ -4,8 +4,8 @@ import { stripVTControlCharacters } from "node:util";
 import { type Clock, delay } from "../../base/clock.ts";
 import { defined } from "../../base/data/defined.ts";
 import { messageOf } from "../../base/errors.ts";
-import { demultiplex, terminalLines } from "../../node/runtime/docker/log-frames.ts";
-import type { LogFrame } from "../../node/runtime/runtime.ts";
+import { demultiplex, terminalLines } from "../../node/engine/docker/log-frames.ts";
+import type { LogFrame } from "../../node/engine/engine.ts";
 import type { LogLine, LogMessage } from "./ui-state.ts";
 
 /** Asks the daemon for a stream; rejects with its message. */

@@ -2,7 +2,7 @@
 import { type Clock, delay } from "../../base/clock.ts";
 import { ConflictError, NotFoundError, UnavailableError } from "../../base/errors.ts";
 import type { MoveEndAnswer, VolumeMoveAnswer } from "../../daemon/api/weft/volumes/move-answer.ts";
-import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
+import type { EngineClient } from "../../node/engine/docker/engine-client.ts";
 import type { MovePhase } from "../../shared/cluster/objects.ts";
 
 export const MOVES_PATH = "/weft/volumes/moves";

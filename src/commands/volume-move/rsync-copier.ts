@@ -9,8 +9,8 @@ import {
   VOLUMES_PATH,
   type VolumeMoveAnswer,
 } from "../../daemon/api/weft/volumes/move-answer.ts";
-import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
-import { demultiplex } from "../../node/runtime/docker/log-frames.ts";
+import type { EngineClient } from "../../node/engine/docker/engine-client.ts";
+import { demultiplex } from "../../node/engine/docker/log-frames.ts";
 import { decodeCreated } from "../../shared/docker/engine-objects.ts";
 import { decoder, flag, object, optionalNumber } from "../../shared/docker/fields.ts";
 import type { LeaseInit } from "./move-lease.ts";

@@ -11,7 +11,7 @@ import { defined } from "../../base/data/defined.ts";
 import { createLogger } from "../../base/logger.ts";
 import { eventually } from "../testing/loopback-cluster.ts";
 import { API_ROUTES } from "./routes.ts";
-import { ask, type FakeEngine } from "./testing/fake-engine-api.ts";
+import { ask, type FakeEngineApi } from "./testing/fake-engine-api.ts";
 import { FakeBackend, NODE_ID } from "./testing/fake-manager.ts";
 import { LoopbackApi } from "./testing/loopback-api.ts";
 
@@ -150,7 +150,7 @@ type Request = typeof request extends fc.Arbitrary<infer T> ? T : never;
 const backend = new FakeBackend();
 const faults: string[] = [];
 let api: LoopbackApi;
-let engine: FakeEngine;
+let engine: FakeEngineApi;
 let host: string;
 
 before(async () => {

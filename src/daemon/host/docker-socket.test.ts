@@ -10,7 +10,7 @@ import { silentLogger } from "../../base/logger.ts";
 import { engineSocketOf } from "../../base/net/engine-socket.ts";
 import { pacedClock } from "../../base/testing/paced-clock.ts";
 import { until } from "../../lab/until.ts";
-import { EngineClient } from "../../node/runtime/docker/engine-client.ts";
+import { EngineClient } from "../../node/engine/docker/engine-client.ts";
 import { DockerSocket, DockerSocketGuard } from "./docker-socket.ts";
 
 /** A host's /run, with a Docker Engine and Weft that answer with their names. */

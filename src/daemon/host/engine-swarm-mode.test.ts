@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { FakeEngine } from "../../node/runtime/testing/fake-engine.ts";
+import { FakeEngineSocket } from "../../node/engine/testing/fake-engine-socket.ts";
 import { checkEngine } from "./engine-swarm-mode.ts";
 
 const IN_SWARM_MODE = /is in swarm mode itself/;
 
 test("an Engine that has its swarm state in a ping is not asked for /info", async () => {
-  await using engine = await FakeEngine.serve((_, response) => response.end("{}"));
+  await using engine = await FakeEngineSocket.serve((_, response) => response.end("{}"));
   engine.pingHeaders.set("Swarm", "inactive");
   await checkEngine(engine.client, engine.socketPath);
   for (const state of ["active/worker", "active/manager", "pending", "locked", "error"]) {
@@ -18,7 +18,7 @@ test("an Engine that has its swarm state in a ping is not asked for /info", asyn
 
 test("an older Engine in swarm mode is refused too", async () => {
   const Swarm = { LocalNodeState: "inactive" };
-  await using engine = await FakeEngine.serve((_, response) =>
+  await using engine = await FakeEngineSocket.serve((_, response) =>
     response.end(JSON.stringify({ Swarm })),
   );
   await checkEngine(engine.client, engine.socketPath);

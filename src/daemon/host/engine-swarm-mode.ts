@@ -3,7 +3,7 @@ import { delay, systemClock } from "../../base/clock.ts";
 import { ConflictError, UnavailableError } from "../../base/errors.ts";
 import { installation } from "../../base/installation.ts";
 import type { Logger } from "../../base/logger.ts";
-import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
+import type { EngineClient } from "../../node/engine/docker/engine-client.ts";
 
 export const LEAVE_SWARM_MODE =
   "'weft import' moves that swarm to Weft. Do not run 'docker swarm leave' on the Engine before: " +

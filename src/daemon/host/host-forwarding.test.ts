@@ -2,15 +2,15 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { silentLogger } from "../../base/logger.ts";
 import { FakeClock } from "../../base/testing/fake-clock.ts";
-import { RUNTIME_AWAY_MS } from "../../node/runtime/runtime.ts";
-import { FakeEngine } from "../../node/runtime/testing/fake-engine.ts";
+import { ENGINE_AWAY_MS } from "../../node/engine/engine.ts";
+import { FakeEngineSocket } from "../../node/engine/testing/fake-engine-socket.ts";
 import { HostForwarding } from "./host-forwarding.ts";
 
 /** A member whose Engine names this backend, or none. */
 async function hostWith(driver?: string) {
   const ran: string[] = [];
   const FirewallBackend = driver === undefined ? undefined : { Driver: driver };
-  const engine = await FakeEngine.serve((_, response) => {
+  const engine = await FakeEngineSocket.serve((_, response) => {
     response.end(JSON.stringify({ FirewallBackend }));
   });
   let isStarted = true;
@@ -69,7 +69,7 @@ describe("forwarding of a host", () => {
       assert.equal(host.forwarding.mayForward, false);
       const watching = host.watch();
       await until(() => host.forwarding.mayForward);
-      host.clock.advance(RUNTIME_AWAY_MS);
+      host.clock.advance(ENGINE_AWAY_MS);
       await watching;
       assert.equal(host.forwarding.isLeft, isLeft);
       assert.deepEqual(host.ran, [], "the firewall is the Engine's");
@@ -86,13 +86,13 @@ describe("forwarding of a host", () => {
       host.startEngine(false);
       const watching = host.watch();
       await until(() => host.clock.pending().includes("engine up"));
-      host.clock.advance(RUNTIME_AWAY_MS);
+      host.clock.advance(ENGINE_AWAY_MS);
       await until(() => host.forwarding.mayForward);
       const closed = ["iptables -w -P FORWARD DROP", "iptables -w -N DOCKER-USER", "forward"];
       assert.deepEqual(host.ran, closed);
       host.startEngine(true);
       await until(() => host.clock.pending().includes("engine up"));
-      host.clock.advance(RUNTIME_AWAY_MS);
+      host.clock.advance(ENGINE_AWAY_MS);
       await watching;
       assert.equal(host.ran.includes("iptables -w -P FORWARD ACCEPT"), reopens);
     });

@@ -8,8 +8,8 @@ import { delay } from "../../base/clock.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { RunTool } from "../../kernel/system/run.ts";
 import { closeForEngine, type Datapath, reopenForEngine } from "../../node/datapath/index.ts";
-import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
-import { RUNTIME_AWAY_MS } from "../../node/runtime/runtime.ts";
+import type { EngineClient } from "../../node/engine/docker/engine-client.ts";
+import { ENGINE_AWAY_MS } from "../../node/engine/engine.ts";
 import { decodeInfo, type EngineInfo } from "../../shared/docker/engine-objects.ts";
 
 /** The interval and the timeout of requests to an Engine that does not answer. */
@@ -84,7 +84,7 @@ export class HostForwarding {
     signal: AbortSignal,
   ): Promise<void> {
     const { clock, isForwarding, startForwarding, log, run } = this.#components;
-    await delay(clock, "engine away", RUNTIME_AWAY_MS, signal);
+    await delay(clock, "engine away", ENGINE_AWAY_MS, signal);
     // If the host forwards, the Engine or an administrator has set that.
     if (this.#isEngineUp || datapath.uplink === undefined || isForwarding()) return;
     log.warn("the Docker Engine does not start: this host forwards for the mesh alone");

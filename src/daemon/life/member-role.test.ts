@@ -16,7 +16,7 @@ import {
 import { createMemoryStore } from "../../manager/store/testing/memory-store.ts";
 import { FakeDatapath, FakeKeeper } from "../../node/agent/testing/fakes.ts";
 import type { Datapath } from "../../node/datapath/datapath.ts";
-import { FakeRuntime } from "../../node/runtime/testing/fake-runtime.ts";
+import { FakeEngine } from "../../node/engine/testing/fake-engine.ts";
 import { makeCluster } from "../../shared/cluster/testing/factories.ts";
 import { fakeHostParts } from "../testing/fake-host.ts";
 import { MemberRole } from "./member-role.ts";
@@ -52,7 +52,7 @@ test("a member whose first part cannot stop stops the others, and reports the fa
       clock,
       random: systemRandom,
       log: silentLogger,
-      runtime: new FakeRuntime(),
+      engine: new FakeEngine(),
       keeper: new FakeKeeper(),
       datapath: new FakeDatapath() as unknown as Datapath,
     },

@@ -31,6 +31,8 @@ import { SECRETS_DIRECTORY } from "../../node/agent/tasks/task-files.ts";
 import { PeerDiagnosis } from "../../node/agent/tunnel/peer-diagnosis.ts";
 import { tunnelAnswers } from "../../node/agent/tunnel/tunnel-probe.ts";
 import type { Datapath, NodeNAT } from "../../node/datapath/index.ts";
+import type { Engine } from "../../node/engine/engine.ts";
+import type { ImageStore } from "../../node/engine/image-store.ts";
 import { FloatingAddresses } from "../../node/floating/floating-addresses.ts";
 import type { FlowHandover, FlowPeers } from "../../node/floating/flows/handover.ts";
 import { HostLAN } from "../../node/floating/host-lan.ts";
@@ -39,8 +41,6 @@ import type { TunnelProbe } from "../../node/floating/obstacle-watch.ts";
 import type { FloatingProgram } from "../../node/floating/user-program.ts";
 import type { KeeperClient } from "../../node/keeper/protocol.ts";
 import type { HttpProxy } from "../../node/proxy/proxy.ts";
-import type { ImageStore } from "../../node/runtime/image-store.ts";
-import type { Runtime } from "../../node/runtime/runtime.ts";
 import { CertificateRenewer } from "../../shared/certificates/certificate-renewer.ts";
 import type { NodeCertificates } from "../../shared/certificates/node-certificates.ts";
 import type { Network, NodeRole } from "../../shared/cluster/objects.ts";
@@ -58,7 +58,7 @@ import { rememberedManagers } from "./node-state.ts";
 const RETURN_MS = 2;
 
 export interface MemberComponents {
-  readonly runtime: Runtime;
+  readonly engine: Engine;
   readonly imageStore: ImageStore;
   readonly keeper: KeeperClient;
   /** Starts a keeper if none answers. */

@@ -11,7 +11,7 @@ import { FakeClock } from "../../base/testing/fake-clock.ts";
 import { newUnlockKey } from "../../manager/store/store-keys.ts";
 import { FakeDatapath, FakeKeeper } from "../../node/agent/testing/fakes.ts";
 import type { Datapath } from "../../node/datapath/datapath.ts";
-import { FakeRuntime } from "../../node/runtime/testing/fake-runtime.ts";
+import { FakeEngine } from "../../node/engine/testing/fake-engine.ts";
 import { makeCluster } from "../../shared/cluster/testing/factories.ts";
 import { WeftNode } from "../node.ts";
 import { fakeHostParts } from "../testing/fake-host.ts";
@@ -135,14 +135,14 @@ async function storedManager(t: TestContext, { isLocked = false } = {}) {
   const dataDir = mkdtempSync(join(tmpdir(), "weft-life-"));
   t.after(() => rmSync(dataDir, { recursive: true }));
   const clock = new FakeClock(Date.now());
-  const runtime = new FakeRuntime();
-  runtime.setAvailable(false);
+  const engine = new FakeEngine();
+  engine.setAvailable(false);
   const components = {
     ...fakeHostParts(),
     clock,
     random: systemRandom,
     log: silentLogger,
-    runtime,
+    engine,
     keeper: new FakeKeeper(),
     datapath: new FakeDatapath() as unknown as Datapath,
   };

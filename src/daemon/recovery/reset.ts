@@ -11,6 +11,7 @@ import { nftIn } from "../../kernel/nft/open-nft.ts";
 import { LEGO_DIRECTORY } from "../../manager/acme/lego.ts";
 import { SECRETS_DIRECTORY } from "../../node/agent/tasks/task-files.ts";
 import { openDatapath } from "../../node/datapath/index.ts";
+import { DockerEngine } from "../../node/engine/docker/docker-engine.ts";
 import { HandoverTables } from "../../node/floating/flows/tables.ts";
 import { HTTPKeeperClient } from "../../node/keeper/client.ts";
 import { keeperVersion } from "../../node/keeper/keeper-version.ts";
@@ -18,7 +19,6 @@ import { ensureKeeper } from "../../node/keeper/launch.ts";
 import { KEEPER_SOCKET, PLUGIN_SOCKET } from "../../node/keeper/protocol.ts";
 import { answers } from "../../node/keeper/unix-listener.ts";
 import { removeProxy } from "../../node/proxy/process-files.ts";
-import { DockerRuntime } from "../../node/runtime/docker/docker-runtime.ts";
 import { DockerSocket } from "../host/docker-socket.ts";
 import { REPLACED_STORE } from "./repair-replica.ts";
 
@@ -109,12 +109,12 @@ async function removeFromEngine(options: ResetOptions): Promise<void> {
       "the Docker Engine does not run: start it and run 'weft reset --force' again for the containers and networks that it has of Weft's",
     );
   }
-  const runtime = new DockerRuntime({ clock: systemClock }, { socketPath: engineSocket });
-  const [containers, networks] = await Promise.all([runtime.list(), runtime.networks()]);
+  const engine = new DockerEngine({ clock: systemClock }, { socketPath: engineSocket });
+  const [containers, networks] = await Promise.all([engine.list(), engine.networks()]);
   if (containers.length + networks.length === 0) return;
   await ensureKeeper({ dataDir, version: keeperVersion(), executable, log });
-  await Promise.all(containers.map(({ containerID }) => runtime.remove(containerID)));
-  for (const name of networks) await runtime.removeNetwork(name);
+  await Promise.all(containers.map(({ containerID }) => engine.remove(containerID)));
+  for (const name of networks) await engine.removeNetwork(name);
 }
 
 async function stopKeeper(): Promise<void> {

@@ -2,9 +2,9 @@
 
 import { Meters } from "../../base/metrics/meters.ts";
 import { quietProbes } from "../../node/agent/testing/fake-parts.ts";
+import { FakeImages } from "../../node/engine/testing/fake-images.ts";
 import type { FlowHandover } from "../../node/floating/flows/handover.ts";
 import { FakeProxy } from "../../node/proxy/testing/fake-proxy.ts";
-import { FakeImages } from "../../node/runtime/testing/fake-images.ts";
 import { NO_PLUGINS } from "../../shared/plugins/testing/no-plugins.ts";
 import type { NodeComponents } from "../life/node-life.ts";
 

@@ -162,7 +162,7 @@ test("a new node is in the store with its name when its session opens", async ()
   assert.equal(await opened.promise, `${nodeID.slice(0, 6)} ready`);
 });
 
-test("a node that reports its runtime as unavailable is down, whenever the report arrives", async () => {
+test("a node that reports its Engine as unavailable is down, whenever the report arrives", async () => {
   await using cluster = await LoopbackCluster.start();
   const certificates = await cluster.join("n1");
   const { nodeID } = certificates.identity;

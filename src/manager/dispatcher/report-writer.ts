@@ -265,7 +265,7 @@ function writeReport(tx: Transaction, report: NodeReport): void {
       ...withDescription(node, description),
       ...defined({ portProblems }),
     };
-    // The status changes only with the runtime's problem. The node may have left or died since its report.
+    // The status changes only with the Engine's problem. The node may have left or died since its report.
     const { runtimeProblem } = node.description ?? {};
     const isAsBefore = reported.description?.runtimeProblem === runtimeProblem;
     const status = isAsBefore ? node.status : statusOfReachable(reported);

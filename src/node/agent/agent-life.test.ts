@@ -65,13 +65,13 @@ class Life {
         this.tell();
         break;
       case "exit":
-        this.node.runtime.exit(what.task, 1);
+        this.node.engine.exit(what.task, 1);
         break;
       case "failHealthCheck":
-        this.node.runtime.setHealth(what.task, "unhealthy");
+        this.node.engine.setHealth(what.task, "unhealthy");
         break;
       case "engine":
-        this.node.runtime.setAvailable(what.works);
+        this.node.engine.setAvailable(what.works);
         break;
       case "keeper":
         this.node.keeper.setAvailable(what.works);
@@ -171,6 +171,6 @@ function checkEnd({ node, assigned, states }: Life): void {
       assert.ok(state !== undefined && isTerminal(state), `${id} is ${state}`);
     }
   }
-  const containers = [...node.runtime.containers.values()].map(({ config }) => config.taskID);
+  const containers = [...node.engine.containers.values()].map(({ config }) => config.taskID);
   assert.equal(new Set(containers).size, containers.length, "a task has two containers");
 }

@@ -101,14 +101,14 @@ describe("a task on its node", () => {
   it("shows a failed pull while it runs the local image, unless no registry should have it", async () => {
     const node = await makeNode().start();
     node.agent.onMesh(makeMesh(1));
-    node.runtime.pullFailure = ["no such repository", true];
+    node.engine.pullFailure = ["no such repository", true];
     await node.assign(makeTask("t1"));
     assert.equal(node.reporter.lines.at(-1), "t1 running");
-    node.runtime.pullFailure = ["timeout", false];
+    node.engine.pullFailure = ["timeout", false];
     await node.assign(makeTask("t1"), makeTask("t2"));
     const shown = "t2 running: the pull failed, so the node's own image is used: timeout";
     assert.equal(node.reporter.lines.at(-1), shown);
-    node.runtime.exit("t2", 1);
+    node.engine.exit("t2", 1);
     await node.settle();
     assert.equal(node.reporter.lines.at(-1), "t2 failed: task: non-zero exit (1)");
   });
@@ -125,7 +125,7 @@ describe("a task on its node", () => {
       "starting: starting",
       "running: started",
     ]);
-    const { config, state } = node.runtime.containerOf("t1") ?? assert.fail();
+    const { config, state } = node.engine.containerOf("t1") ?? assert.fail();
     assert.equal(config.name, "web.1.t1");
     assert.deepEqual(config.networks, [{ name: "ingress", addresses: ["10.0.0.1"], isMesh: true }]);
     assert.equal(config.labels["com.docker.swarm.task.name"], "web.1.t1");
@@ -133,7 +133,7 @@ describe("a task on its node", () => {
       containerID: state.containerID,
       pid: 4_242,
     });
-    assert.deepEqual(node.runtime.networks.get("ingress"), { subnet: "10.0.0.0/24", ours: true });
+    assert.deepEqual(node.engine.networks.get("ingress"), { subnet: "10.0.0.0/24", ours: true });
   });
 
   it("runs only when the kernel has the route to it", async () => {
@@ -151,13 +151,13 @@ describe("a task on its node", () => {
     assert.deepEqual(node.datapath.last?.localLinks, [{ address: "10.0.0.1", link: "wv10.0.0.1" }]);
   });
 
-  it("asks the runtime nothing when only the mesh has changed", async ({ mock }) => {
+  it("asks the Engine nothing when only the mesh has changed", async ({ mock }) => {
     const node = await makeNode().start();
     node.agent.onMesh(makeMesh(1));
     await node.settle();
     node.datapath.broken = true;
     await node.assign(makeTask("t1"));
-    const inspect = mock.method(node.runtime, "inspect");
+    const inspect = mock.method(node.engine, "inspect");
     for (const revision of [2, 3, 4]) {
       node.agent.onMesh(makeMesh(revision));
       await node.settle();
@@ -190,14 +190,14 @@ describe("a task on its node", () => {
     assert.equal(node.reporter.statesOf("t1").at(-1), "preparing");
     node.agent.onMesh(withOverlays(makeMesh(2), lan));
     await node.settle();
-    assert.deepEqual(node.runtime.containerOf("t1")?.config.networks, [
+    assert.deepEqual(node.engine.containerOf("t1")?.config.networks, [
       { name: "ingress", addresses: ["10.0.0.1"], isMesh: true },
       { name: "lan", addresses: ["10.7.0.5"] },
     ]);
-    assert.deepEqual([...node.runtime.networks.keys()], ["ingress", "lan"]);
+    assert.deepEqual([...node.engine.networks.keys()], ["ingress", "lan"]);
     node.agent.onMesh(makeMesh(3));
     await node.settle();
-    assert.deepEqual([...node.runtime.networks.keys()], ["ingress"]);
+    assert.deepEqual([...node.engine.networks.keys()], ["ingress"]);
   });
 
   /** A node with the running task `t1`, and the state and the interruption of its last report. */
@@ -220,8 +220,8 @@ describe("a task on its node", () => {
   ] as const) {
     it(`that exits with ${code} after a user's signal ${signal} is ${expected}, as in Docker`, async () => {
       const { node, end } = await runningTask();
-      node.runtime.signal("t1", signal);
-      node.runtime.exit("t1", code);
+      node.engine.signal("t1", signal);
+      node.engine.exit("t1", code);
       await node.settle();
       assert.equal(end(), expected);
     });
@@ -229,11 +229,11 @@ describe("a task on its node", () => {
 
   it("that exits cleanly while its Engine stops is interrupted, also after a user's signal", async () => {
     const { node, end } = await runningTask();
-    node.runtime.signal("t1");
+    node.engine.signal("t1");
     await node.settle();
-    node.runtime.isStopping = true;
-    node.runtime.signal("t1");
-    node.runtime.exit("t1", 0);
+    node.engine.isStopping = true;
+    node.engine.signal("t1");
+    node.engine.exit("t1", 0);
     await node.settle();
     assert.equal(end(), "failed, interrupted");
   });
@@ -241,13 +241,13 @@ describe("a task on its node", () => {
   it("is interrupted if only the next Engine accepts a client after its signal", async (t) => {
     const { node, end } = await runningTask();
     const accepts = Promise.withResolvers<boolean>();
-    t.mock.method(node.runtime, "acceptsClients", () => accepts.promise);
-    node.runtime.signal("t1");
+    t.mock.method(node.engine, "acceptsClients", () => accepts.promise);
+    node.engine.signal("t1");
     await node.settle();
-    node.runtime.setAvailable(false);
-    node.runtime.exit("t1", 0);
+    node.engine.setAvailable(false);
+    node.engine.exit("t1", 0);
     await node.settle();
-    node.runtime.setAvailable(true);
+    node.engine.setAvailable(true);
     accepts.resolve(true);
     await node.wait();
     assert.equal(end(), "failed, interrupted");
@@ -255,12 +255,12 @@ describe("a task on its node", () => {
 
   it("is complete after a user's stop, also if its Engine was slow to accept a client", async () => {
     const { node, end } = await runningTask();
-    node.runtime.isStopping = true;
-    node.runtime.signal("t1");
+    node.engine.isStopping = true;
+    node.engine.signal("t1");
     await node.settle();
-    node.runtime.isStopping = false;
+    node.engine.isStopping = false;
     await node.wait();
-    node.runtime.exit("t1", 0);
+    node.engine.exit("t1", 0);
     await node.settle();
     assert.equal(end(), "complete");
   });
@@ -273,7 +273,7 @@ describe("a task on its node", () => {
       const { node, end } = await runningTask();
       await node.agent.stop();
       node.keeper.signals.push({ taskID: "t1", signal: "15", ...mark });
-      node.runtime.exit("t1", 0);
+      node.engine.exit("t1", 0);
       await node.restart();
       node.agent.onMesh(makeMesh(2));
       await node.assign(makeTask("t1"));
@@ -283,8 +283,8 @@ describe("a task on its node", () => {
 
   it("that a user has stopped stays complete when its Engine restarts, and is replaced after `docker start`", async () => {
     const { node, end } = await runningTask();
-    node.runtime.signal("t1");
-    node.runtime.exit("t1", 0);
+    node.engine.signal("t1");
+    node.engine.exit("t1", 0);
     await node.settle();
     await node.assign(desired(makeTask("t1"), "shutdown"));
     node.keeper.signals.push({ taskID: "t1", signal: "15" });
@@ -292,20 +292,18 @@ describe("a task on its node", () => {
     node.agent.onMesh(makeMesh(2));
     await node.assign(desired(makeTask("t1"), "shutdown"));
     assert.equal(end(), "complete");
-    await node.runtime.start(node.runtime.containerOf("t1")?.state.containerID ?? "");
+    await node.engine.start(node.engine.containerOf("t1")?.state.containerID ?? "");
     await node.settle();
     assert.deepEqual([end(), node.phaseOf("t1")], ["failed, interrupted", "exited"]);
   });
 
   it("that a user has stopped is replaced after a `docker start` that has failed", async () => {
     const { node, end } = await runningTask();
-    node.runtime.signal("t1");
-    node.runtime.exit("t1", 0);
+    node.engine.signal("t1");
+    node.engine.exit("t1", 0);
     await node.settle();
     node.programs.set("t1", { startError: "network not found" });
-    await assert.rejects(
-      node.runtime.start(node.runtime.containerOf("t1")?.state.containerID ?? ""),
-    );
+    await assert.rejects(node.engine.start(node.engine.containerOf("t1")?.state.containerID ?? ""));
     node.clock.advance(30_000);
     await node.settle();
     assert.equal(end(), "failed, interrupted");
@@ -314,11 +312,11 @@ describe("a task on its node", () => {
   it("whose restarted container misses its stop signal gets another one", async (t) => {
     const { node, end } = await runningTask();
     const [asked, answered] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
-    t.mock.method(node.runtime, "stop").mock.mockImplementationOnce(() => {
+    t.mock.method(node.engine, "stop").mock.mockImplementationOnce(() => {
       asked.resolve();
       return answered.promise;
     });
-    node.runtime.restart("t1");
+    node.engine.restart("t1");
     await asked.promise;
     node.clock.advance(1_000);
     await new Promise((done) => setImmediate(done));
@@ -332,11 +330,11 @@ describe("a task on its node", () => {
     node.agent.onMesh(makeMesh(1));
     await node.assign(makeTask("t1"), makeTask("t2"));
     await node.agent.stop();
-    node.runtime.restart("t1");
+    node.engine.restart("t1");
     await node.restart();
     node.agent.onMesh(makeMesh(2));
     await node.assign(makeTask("t1"), makeTask("t2"));
-    node.runtime.restart("t2");
+    node.engine.restart("t2");
     await node.settle();
     for (const taskID of ["t1", "t2"]) {
       const last = node.reporter.statuses.findLast((one) => one.taskID === taskID)?.status;
@@ -350,24 +348,24 @@ describe("a task on its node", () => {
     node.agent.onMesh(makeMesh(1));
     node.programs.set("t1", { health: "starting" });
     await node.assign(makeTask("t1"));
-    node.runtime.restart("t1");
-    node.runtime.setHealth("t1", "healthy");
+    node.engine.restart("t1");
+    node.engine.setHealth("t1", "healthy");
     await node.settle();
     assert.deepEqual(node.reporter.statesOf("t1").slice(-2), ["starting", "failed"]);
     assert.equal(node.reporter.statuses.at(-1)?.status.interrupted, true);
     assert.equal(node.phaseOf("t1"), "exited");
   });
 
-  it("that its runtime stopped while the runtime did not answer has failed", async () => {
+  it("that its Engine stopped while the Engine did not answer has failed", async () => {
     const node = await makeNode().start();
     node.agent.onMesh(makeMesh(1));
     await node.assign(makeTask("t1"), makeTask("t2"));
-    node.runtime.setAvailable(false);
+    node.engine.setAvailable(false);
     await node.settle();
-    node.runtime.signal("t1", "15");
-    node.runtime.exit("t1", 0);
-    node.runtime.exit("t2", 0);
-    node.runtime.setAvailable(true);
+    node.engine.signal("t1", "15");
+    node.engine.exit("t1", 0);
+    node.engine.exit("t2", 0);
+    node.engine.setAvailable(true);
     await node.wait();
     assert.ok(node.reporter.lines.includes(`t1 failed: ${STOPPED}`));
     assert.equal(node.reporter.statesOf("t2").at(-1), "complete");
@@ -377,8 +375,8 @@ describe("a task on its node", () => {
     const node = await makeNode().start();
     node.agent.onMesh(makeMesh(1));
     await node.assign(makeTask("t1"), makeTask("t2"));
-    node.runtime.exit("t1", 3);
-    node.runtime.exit("t2", 0);
+    node.engine.exit("t1", 3);
+    node.engine.exit("t2", 0);
     await node.settle();
     assert.ok(node.reporter.lines.includes("t1 failed: task: non-zero exit (3)"));
     assert.equal(node.reporter.statesOf("t2").at(-1), "complete");
@@ -416,10 +414,10 @@ describe("a task on its node", () => {
     node.programs.set("t1", { health: "starting" });
     await node.assign(makeTask("t1"));
     assert.equal(node.reporter.statesOf("t1").at(-1), "starting");
-    node.runtime.setHealth("t1", "healthy");
+    node.engine.setHealth("t1", "healthy");
     await node.settle();
     assert.equal(node.reporter.statesOf("t1").at(-1), "running");
-    node.runtime.setHealth("t1", "unhealthy");
+    node.engine.setHealth("t1", "unhealthy");
     await node.settle();
     assert.equal(
       node.reporter.lines.at(-1),
@@ -455,9 +453,9 @@ describe("a task on its node", () => {
     const node = await makeNode().start();
     node.agent.onMesh(makeMesh(1));
     await node.assign(desired(makeTask("t1"), "ready"));
-    node.runtime.networks.clear();
-    const start = node.runtime.start.bind(node.runtime);
-    node.runtime.start = async (containerID) => {
+    node.engine.networks.clear();
+    const start = node.engine.start.bind(node.engine);
+    node.engine.start = async (containerID) => {
       // The order comes while the Engine is at it.
       void node.assign(desired(makeTask("t1"), "shutdown"));
       node.operations.length = 0;
@@ -484,19 +482,19 @@ describe("a task on its node", () => {
     node.agent.onMesh(makeMesh(1));
     const waiting = ["t1", "t2"].map((id) => desired(makeTask(id), "ready"));
     await node.assign(...waiting);
-    await node.runtime.remove(node.runtime.containerOf("t1")?.state.containerID ?? "");
+    await node.engine.remove(node.engine.containerOf("t1")?.state.containerID ?? "");
     await node.assign(makeTask("t1"), ...waiting.slice(1));
     assert.equal(node.reporter.statesOf("t1").at(-1), "running");
-    node.runtime.networks.clear();
+    node.engine.networks.clear();
     const held = Promise.withResolvers<void>();
     node.held = held.promise;
     await node.assign(makeTask("t1"), makeTask("t2"));
     // The Engine is started again while the container is to be made anew.
-    node.runtime.setAvailable(false);
+    node.engine.setAvailable(false);
     node.held = undefined;
     held.resolve();
     await node.wait();
-    node.runtime.setAvailable(true);
+    node.engine.setAvailable(true);
     await node.wait();
     assert.equal(node.reporter.statesOf("t2").at(-1), "running");
   });
@@ -505,10 +503,10 @@ describe("a task on its node", () => {
     const node = await makeNode().start();
     node.agent.onMesh(makeMesh(1));
     await node.assign(desired(makeTask("t1"), "ready"));
-    const { runtime } = node;
-    const half = runtime.containerOf("t1")?.state.containerID;
-    const start = runtime.start.bind(runtime);
-    runtime.start = async (containerID) => {
+    const { engine } = node;
+    const half = engine.containerOf("t1")?.state.containerID;
+    const start = engine.start.bind(engine);
+    engine.start = async (containerID) => {
       if (containerID === half) throw new SystemError("remote: no address was asked for: …");
       await start(containerID);
     };
@@ -544,7 +542,7 @@ describe("a daemon that is started again", () => {
     };
     await assert.rejects(node.agent.stop(), { message: "cannot stop" });
     attachments.stop = stop;
-    node.runtime.exit("t1", 9);
+    node.engine.exit("t1", 9);
     await node.settle();
     assert.equal(node.reporter.lines.at(-1), "t1 running");
   });
@@ -554,7 +552,7 @@ describe("a daemon that is started again", () => {
     node.agent.onMesh(makeMesh(1));
     await node.assign(makeTask("t1"));
     await node.agent.stop();
-    node.runtime.exit("t1", 9);
+    node.engine.exit("t1", 9);
     await node.restart();
     assert.equal(node.reporter.lines.at(-1), "t1 failed: task: non-zero exit (9)");
   });
@@ -603,12 +601,12 @@ describe("a daemon that is started again", () => {
     node.agent.onMesh(makeMesh(1));
     await node.assign(makeTask("t1"));
     await node.agent.stop();
-    node.runtime.setAvailable(false);
+    node.engine.setAvailable(false);
     await node.restart();
     node.agent.onMesh(makeMesh(2));
     await node.settle();
     await node.restart();
-    node.runtime.setAvailable(true);
+    node.engine.setAvailable(true);
     await node.wait();
     assert.equal(node.reporter.statesOf("t1").at(-1), "running");
   });
@@ -619,10 +617,10 @@ describe("an Engine that is started again", () => {
     const node = await makeNode().start();
     node.agent.onMesh(makeMesh(1));
     await node.assign(makeTask("t1"));
-    node.runtime.setAvailable(false);
+    node.engine.setAvailable(false);
     await node.settle();
-    node.runtime.exit("t1", 137);
-    node.runtime.setAvailable(true);
+    node.engine.exit("t1", 137);
+    node.engine.setAvailable(true);
     await node.wait();
     assert.equal(node.reporter.lines.at(-1), "t1 failed: task: non-zero exit (137)");
   });
@@ -632,9 +630,9 @@ describe("an Engine that is started again", () => {
     node.agent.onMesh(makeMesh(1));
     await node.settle();
     const before = node.datapath.audits;
-    node.runtime.setAvailable(false);
+    node.engine.setAvailable(false);
     await node.settle();
-    node.runtime.setAvailable(true);
+    node.engine.setAvailable(true);
     await node.wait();
     assert.equal(node.datapath.audits, before + 1);
   });
@@ -642,9 +640,9 @@ describe("an Engine that is started again", () => {
   it("goes on with what it was asked when it went away", async () => {
     const node = await makeNode().start();
     node.agent.onMesh(makeMesh(1));
-    node.runtime.setAvailable(false);
+    node.engine.setAvailable(false);
     await node.assign(makeTask("t1"));
-    node.runtime.setAvailable(true);
+    node.engine.setAvailable(true);
     await node.wait();
     assert.equal(node.reporter.statesOf("t1").at(-1), "running");
   });
@@ -814,7 +812,7 @@ describe("host-mode ports", () => {
     ]);
     const [port] = node.reporter.statuses.at(-1)?.status.portStatus?.ports ?? [];
     assert.equal(port?.publishedPort, 8080);
-    node.runtime.exit("t1", 0);
+    node.engine.exit("t1", 0);
     await node.settle();
     assert.deepEqual(node.datapath.last?.hostPorts, []);
     assert.deepEqual(node.keeper.asked.at(-1), []);
@@ -868,7 +866,7 @@ describe("host-mode ports", () => {
     await node.assign(makeTask("t1", published(8080)));
     const forwarded = () => [node.datapath.last?.services[0]?.ports.length, hostPortsNow(node)];
     assert.deepEqual(forwarded(), [1, []]);
-    node.runtime.setHealth("t1", "healthy");
+    node.engine.setHealth("t1", "healthy");
     await node.settle();
     assert.deepEqual(forwarded(), [0, [8080]]);
   });
@@ -978,7 +976,7 @@ describe("host-mode ports", () => {
     await node.assign(makeTask("t1", published(8080)), makeTask("t2", published(8081)));
     assert.deepEqual(hostPortsNow(node), [8080, 8081]);
     await node.agent.stop();
-    node.runtime.setAvailable(false);
+    node.engine.setAvailable(false);
     node.datapath.views.length = 0;
     node.keeper.asked.length = 0;
     await node.restart();
@@ -1004,22 +1002,22 @@ describe("the node", () => {
     assert.equal(node.reporter.description?.engine.engineVersion, "fake");
   });
 
-  it("reports a runtime that stays away, and its return", async () => {
+  it("reports an Engine that stays away, and its return", async () => {
     const node = await makeNode().start();
     const problem = () => node.reporter.description?.runtimeProblem;
-    node.runtime.setAvailable(false);
+    node.engine.setAvailable(false);
     await node.wait();
     assert.equal(problem(), undefined, "it may restart");
     await node.wait();
     assert.match(problem() ?? "", /^its container runtime is away: /);
     const sent = node.logged.filter((line) => /"?warn.*runtime does not answer/.test(line));
     assert.equal(sent.length, 1, sent.join("\n"));
-    node.runtime.setAvailable(true);
+    node.engine.setAvailable(true);
     await node.wait();
     assert.equal(problem(), undefined);
   });
 
-  it("names the tasks that survive a runtime with live-restore, also after the daemon's restart", async () => {
+  it("names the tasks that survive an Engine with live-restore, also after the daemon's restart", async () => {
     const node = await makeNode().start();
     node.agent.onMesh(makeMesh(1));
     const job = makeTask("t3", { jobIteration: 0 });
@@ -1030,13 +1028,13 @@ describe("the node", () => {
       await node.wait();
       return node.reporter.description?.survivingTasks;
     };
-    const setAvailable = (isAvailable: boolean) => () => node.runtime.setAvailable(isAvailable);
+    const setAvailable = (isAvailable: boolean) => () => node.engine.setAvailable(isAvailable);
     assert.equal(await survivorsAfter(setAvailable(false)), undefined, "without live-restore");
     await survivorsAfter(setAvailable(true));
-    await survivorsAfter(() => node.runtime.keepContainers());
+    await survivorsAfter(() => node.engine.keepContainers());
     assert.deepEqual(await survivorsAfter(setAvailable(false)), ["t1", "t2", "t3"]);
-    node.runtime.exit("t3", 0);
-    assert.deepEqual(await survivorsAfter(() => node.runtime.exit("t2", 1)), ["t1", "t3"]);
+    node.engine.exit("t3", 0);
+    assert.deepEqual(await survivorsAfter(() => node.engine.exit("t2", 1)), ["t1", "t3"]);
     await node.restart();
     assert.deepEqual(node.reporter.description?.survivingTasks, ["t1"], "without a delay");
     assert.equal(await survivorsAfter(setAvailable(true)), undefined);
@@ -1074,9 +1072,9 @@ describe("the node", () => {
     assert.equal(problems(), undefined);
   });
 
-  it("also reports a runtime that is away since the host's boot", async () => {
+  it("also reports an Engine that is away since the host's boot", async () => {
     const node = await makeNode().start();
-    node.runtime.setAvailable(false);
+    node.engine.setAvailable(false);
     await node.restart();
     const described = () => node.reporter.description;
     assert.equal(described(), undefined, "it may come up with its host");
@@ -1086,11 +1084,11 @@ describe("the node", () => {
     assert.equal(described()?.engine.engineVersion, "fake", "as it was");
   });
 
-  it("does not wait for a hanging runtime, and reports it as unavailable", async () => {
+  it("does not wait for a hanging Engine, and reports it as unavailable", async () => {
     const node = await makeNode().start();
     const problem = () => node.reporter.description?.runtimeProblem;
     const hanging = Promise.withResolvers<void>();
-    node.runtime.setHanging(hanging.promise);
+    node.engine.setHanging(hanging.promise);
     for (let seconds = 0; seconds < 90; seconds += 5) {
       node.clock.advance(5_000);
       await node.settle();
@@ -1104,7 +1102,7 @@ describe("the node", () => {
   it("logs a task's error once, however often the step is repeated", async () => {
     const node = await makeNode().start();
     node.agent.onMesh(makeMesh(1));
-    node.runtime.setAvailable(false);
+    node.engine.setAvailable(false);
     await node.assign(makeTask("t1"));
     await node.wait();
     const tries = node.logged.filter((line) =>
@@ -1125,8 +1123,8 @@ describe("the node", () => {
     // From the start, no connection is forwarded to nodes that this one cannot reach.
     assert.deepEqual(node.datapath.views[length]?.peers, []);
     await node.settle();
-    assert.equal(node.runtime.containers.size, 0);
-    assert.equal(node.runtime.networks.size, 0);
+    assert.equal(node.engine.containers.size, 0);
+    assert.equal(node.engine.networks.size, 0);
     assert.deepEqual(node.keeper.nameSets, []);
     for (const name of ["memory.json", "tasks.json", "tasks.jsonl"])
       assert.throws(() => statSync(join(directory, "agent", name)));
@@ -1137,7 +1135,7 @@ it("an Engine that does not answer cannot keep a node in its cluster", async () 
   const node = await makeNode().start();
   node.agent.onMesh(makeMesh(1));
   await node.assign(makeTask("t1"));
-  node.runtime.setAvailable(false);
+  node.engine.setAvailable(false);
   const cleared = node.agent.clear();
   node.clock.advance(70_000);
   await cleared;

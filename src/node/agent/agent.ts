@@ -33,11 +33,11 @@ import type {
 } from "../../shared/protocol/assignment.ts";
 import type { NodeCertificates } from "../../shared/protocol/host-certificates.ts";
 import type { NodeNAT } from "../datapath/index.ts";
+import type { Engine } from "../engine/engine.ts";
 import type { FloatingAddresses } from "../floating/floating-addresses.ts";
 import type { Interfaces } from "../keeper/own-interfaces.ts";
 import type { KeeperClient } from "../keeper/protocol.ts";
 import type { HttpProxy } from "../proxy/proxy.ts";
-import type { Runtime } from "../runtime/runtime.ts";
 import { NodeAttachments } from "./attachments.ts";
 import { DeviceWatch } from "./device-watch.ts";
 import { NetworkSweeper } from "./engine-networks.ts";
@@ -78,7 +78,7 @@ const REFUSED_LOGGED_MAX = 8;
 const UNMOUNTED_MS_MAX = 30_000;
 
 export interface AgentComponents {
-  readonly runtime: Runtime;
+  readonly engine: Engine;
   readonly keeper: KeeperClient;
   /** Starts a keeper if none answers. */
   readonly ensureKeeper: () => Promise<void>;
@@ -167,7 +167,7 @@ export class Agent implements Startable, SessionHandler {
   readonly attachments: NodeAttachments;
 
   constructor(components: AgentComponents, init: AgentInit) {
-    const { runtime, datapath, clock, gossip, processes = taskProcesses } = components;
+    const { engine, datapath, clock, gossip, processes = taskProcesses } = components;
     const { nodeID, publishDefault = [] } = init;
     const table = new FactTable();
     const facts: FactReader = table;
@@ -237,7 +237,7 @@ export class Agent implements Startable, SessionHandler {
       runDir: dirname(init.secretsDir),
       path: join(init.dataDir, "agent", "memory.json"),
     });
-    this.#logs = new TaskLogs({ nodeID, runtime, worker });
+    this.#logs = new TaskLogs({ nodeID, engine, worker });
     this.queries = new NodeQueries({ ...shared, datapath, proxy: this.#proxy, ports });
     this.departure = new NodeDeparture({
       ...sharedWith("NodeDeparture"),
@@ -317,7 +317,7 @@ export class Agent implements Startable, SessionHandler {
     await this.#memory.forget();
   }
 
-  /** Resolves when the runtime has described itself, or is known to be away. */
+  /** Resolves when the Engine has described itself, or is known to be away. */
   async description(): Promise<NodeDescription> {
     await this.#described.promise;
     return this.#facts.now.description as NodeDescription;

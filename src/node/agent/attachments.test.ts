@@ -6,7 +6,7 @@ import { FakeClock } from "../../base/testing/fake-clock.ts";
 import type { Mesh } from "../../shared/mesh/mesh.ts";
 import { makeOverlay, withOverlays } from "../../shared/mesh/testing/mesh-parts.ts";
 import type { AssignedAttachment, AttachmentClient } from "../../shared/protocol/assignment.ts";
-import { FakeRuntime } from "../runtime/testing/fake-runtime.ts";
+import { FakeEngine } from "../engine/testing/fake-engine.ts";
 import { NodeAttachments } from "./attachments.ts";
 import { FactTable } from "./facts.ts";
 import { makeMesh } from "./testing/fakes.ts";
@@ -35,19 +35,19 @@ function meshWith(...ids: readonly string[]): Mesh {
 
 let facts: FactTable;
 let clock: FakeClock;
-let runtime: FakeRuntime;
+let engine: FakeEngine;
 let released: string[];
 let attachments: NodeAttachments;
 
 beforeEach(() => {
   facts = new FactTable({ mesh: meshWith() });
   clock = new FakeClock();
-  runtime = new FakeRuntime();
+  engine = new FakeEngine();
   released = [];
   attachments = new NodeAttachments({
     facts,
     nodeID: "node-1",
-    runtime,
+    engine,
     clock,
     log: silentLogger,
   });
@@ -79,14 +79,14 @@ test("a network that each node makes by itself is made for a user's container", 
   const place = { ...PLACE, networkName: "vlan", addresses: [], localNetwork };
   attachments.setClient(client(async () => place));
   assert.deepEqual(await attachments.attach(REQUEST), place);
-  assert.deepEqual([...runtime.networks.keys()], ["vlan"]);
+  assert.deepEqual([...engine.networks.keys()], ["vlan"]);
 });
 
 test("a place is kept until its container could be there, and given back when none is", async () => {
   attachments.setClient(client(async () => PLACE));
   facts.set("mesh", meshWith("a1"));
   assert.deepEqual(await attachments.attach(REQUEST), PLACE);
-  assert.deepEqual([...runtime.networks.keys()], ["lan"]);
+  assert.deepEqual([...engine.networks.keys()], ["lan"]);
   attachments.markDirty();
   assert.deepEqual(await settled(), []);
   attachments.settle("a1");
@@ -111,15 +111,15 @@ test("a container that has the address keeps the place, running or not, until it
   await attachments.attach(REQUEST);
   const networks = [{ name: "lan", addresses: ["10.7.0.5"] }];
   const config = { name: "mine", taskID: "t", image: "nginx", labels: {}, env: [], mounts: [] };
-  const containerID = await runtime.create({ ...config, stopGraceMs: 0, networks });
+  const containerID = await engine.create({ ...config, stopGraceMs: 0, networks });
   attachments.settle("a1");
   assert.deepEqual(await settled(), []);
-  const container = runtime.containers.get(containerID);
+  const container = engine.containers.get(containerID);
   assert.ok(container);
-  runtime.containers.set(containerID, { ...container, config: { ...container.config, name: "b" } });
+  engine.containers.set(containerID, { ...container, config: { ...container.config, name: "b" } });
   clock.advance(10_000);
   assert.deepEqual(await settled(), ["a1 is b, container-1"]);
-  await runtime.remove(containerID);
+  await engine.remove(containerID);
   clock.advance(10_000);
   assert.deepEqual(await settled(), ["a1 is b, container-1", "a1"]);
 });
@@ -143,10 +143,10 @@ test("a network that was pruned while its container was stopped is there when th
   facts.set("mesh", meshWith("a1"));
   const config = { name: "mine", taskID: "x", image: "nginx", labels: {}, env: [], mounts: [] };
   const networks = [{ name: "lan", addresses: ["10.7.0.5"] }];
-  await runtime.ensureNetwork({ name: "lan", subnets: ["10.7.0.0/24"] });
-  await runtime.create({ ...config, stopGraceMs: 0, networks });
-  runtime.networks.delete("lan");
+  await engine.ensureNetwork({ name: "lan", subnets: ["10.7.0.0/24"] });
+  await engine.create({ ...config, stopGraceMs: 0, networks });
+  engine.networks.delete("lan");
   attachments.markDirty();
   await settled();
-  assert.ok(runtime.networks.has("lan"));
+  assert.ok(engine.networks.has("lan"));
 });

@@ -15,8 +15,8 @@ import type {
   AttachmentClient,
   AttachmentRequest,
 } from "../../shared/protocol/assignment.ts";
-import type { Runtime } from "../runtime/runtime.ts";
-import { runtimeNetworkOf } from "./engine-networks.ts";
+import type { Engine } from "../engine/engine.ts";
+import { placeholderNetworkOf } from "./engine-networks.ts";
 import type { FactReader } from "./facts.ts";
 
 /** The removal of a stopped container causes no event, so its address is free after this at most. */
@@ -27,7 +27,7 @@ const SETTLE_MS_MAX = 60_000;
 export interface NodeAttachmentsComponents {
   readonly facts: FactReader;
   readonly nodeID: string;
-  readonly runtime: Runtime;
+  readonly engine: Engine;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -57,7 +57,7 @@ export class NodeAttachments {
       pass: () => this.#pass(),
       onError: (error) => components.log.debug("attached containers are not checked", { error }),
     });
-    components.facts.watch(["mesh", "endpoints", "runtime"], () => this.markDirty());
+    components.facts.watch(["mesh", "endpoints", "engineContact"], () => this.markDirty());
   }
 
   async stop(): Promise<void> {
@@ -81,24 +81,24 @@ export class NodeAttachments {
     return this.#loop.idle();
   }
 
-  /** Gets an address for a container and makes sure that the network is on the runtime. Call `settle` afterwards. */
+  /** Gets an address for a container and makes sure that the network is on the Engine. Call `settle` afterwards. */
   async attach(request: AttachmentRequest): Promise<AssignedAttachment> {
-    const { facts, runtime } = this.#components;
+    const { facts, engine } = this.#components;
     if (this.#client === undefined) throw new UnavailableError("no manager is in reach");
     const assigned = await this.#request(this.#client, request);
     const { localNetwork } = assigned;
     if (localNetwork !== undefined) {
-      await runtime.ensureLocalNetwork(localNetwork);
+      await engine.ensureLocalNetwork(localNetwork);
       return assigned;
     }
     const id = assigned.networkID as NetworkID;
     const attachment = { id, name: assigned.networkName, overlay: true } as const;
-    const network = runtimeNetworkOf(facts.now.mesh, attachment, false);
+    const network = placeholderNetworkOf(facts.now.mesh, attachment, false);
     try {
       if (network === undefined) {
         throw new UnavailableError(`network ${assigned.networkName} is not known here yet`);
       }
-      await runtime.ensureNetwork(network);
+      await engine.ensureNetwork(network);
     } catch (error) {
       this.settle(assigned.attachmentID);
       throw error;
@@ -133,7 +133,7 @@ export class NodeAttachments {
     this.markDirty();
   }
 
-  /** The network's name on this node's runtime. Undefined for a network that is not the cluster's, or not on this node. */
+  /** The network's name on this node's Engine. Undefined for a network that is not the cluster's, or not on this node. */
   localName(reference: string): string | undefined {
     const { mesh } = this.#components.facts.now;
     const networks = mesh === undefined ? [] : overlaysOf(mesh);
@@ -148,7 +148,7 @@ export class NodeAttachments {
     const local = this.#local();
     if (local.length === 0) return;
     this.#armTimer();
-    // Read before the runtime answers: its answer may lack a container that is created meanwhile.
+    // Read before the Engine answers: its answer may lack a container that is created meanwhile.
     const unsettled = new Set(this.#unsettled.keys());
     const ids = local.flatMap(({ containers }) => containers.map(({ taskID }) => taskID));
     if (this.#openRequests === 0) this.#known = new Set(ids);
@@ -175,12 +175,12 @@ export class NodeAttachments {
 
   /** Reports containers that managers know by another name, and resolves with attachments that have no container. */
   async #check({ network, containers }: LocalAttachments): Promise<readonly string[]> {
-    const { facts, runtime } = this.#components;
-    const byAddress = await runtime.addressesIn(network.name);
+    const { facts, engine } = this.#components;
+    const byAddress = await engine.addressesIn(network.name);
     if (this.#stopped) return [];
     // The network may have been pruned while its containers were stopped. They need it to start again.
-    const wanted = runtimeNetworkOf(facts.now.mesh, network, false);
-    if (wanted !== undefined && byAddress.size > 0) await runtime.ensureNetwork(wanted);
+    const wanted = placeholderNetworkOf(facts.now.mesh, network, false);
+    if (wanted !== undefined && byAddress.size > 0) await engine.ensureNetwork(wanted);
     return containers.flatMap((endpoint) => {
       const { taskID, taskName, aliases = [] } = endpoint;
       const [container] = addressesOf(endpoint).flatMap((address) => byAddress.get(address) ?? []);

@@ -1,4 +1,4 @@
-/** The cluster's networks on this node's runtime: made before a task needs one, removed when no task does. */
+/** The cluster's networks on this node's Engine: made before a task needs one, removed when no task does. */
 
 import { defined } from "../../base/data/defined.ts";
 import { Reconciler } from "../../base/lifecycle.ts";
@@ -12,21 +12,21 @@ import {
   tunnelAddressOf,
 } from "../../shared/mesh/mesh.ts";
 import { encryptionOverhead } from "../datapath/index.ts";
-import type { Runtime, RuntimeNetwork } from "../runtime/runtime.ts";
+import type { Engine, PlaceholderNetwork } from "../engine/engine.ts";
 import type { FactReader, NodeFacts } from "./facts.ts";
 
 /** A network that still has a container is tried again after this. */
 const RETRY_MS = 10_000;
 
 /**
- * The network of an attachment as the runtime must have it. Undefined until managers have sent it. `ipv6`: the mesh has IPv6
+ * The network of an attachment as the Engine must have it. Undefined until managers have sent it. `ipv6`: the mesh has IPv6
  * on this host.
  */
-export function runtimeNetworkOf(
+export function placeholderNetworkOf(
   mesh: Mesh | undefined,
   wanted: NetworkAttachment["network"],
   ipv6: boolean,
-): RuntimeNetwork | undefined {
+): PlaceholderNetwork | undefined {
   const network = attachedNetwork(mesh, wanted);
   if (network === undefined) return undefined;
   const { networkID, name, subnets, vni, mtu } = network;
@@ -56,11 +56,11 @@ function encryptionOverheadIn(
 
 export interface NetworkSweeperComponents {
   readonly facts: FactReader;
-  readonly runtime: Runtime;
+  readonly engine: Engine;
   readonly log: Logger;
 }
 
-/** Removes networks from the runtime that no task of this node uses. */
+/** Removes networks from the Engine that no task of this node uses. */
 export class NetworkSweeper {
   readonly #components: NetworkSweeperComponents;
   readonly #loop: Reconciler;
@@ -76,9 +76,9 @@ export class NetworkSweeper {
     });
     const { facts } = components;
     facts.watch(["mesh", "tasks"], () => this.#onChange());
-    // The runtime may still have networks from long ago.
-    facts.watch(["runtime"], () => {
-      if (facts.now.runtime.state === "answers") this.#loop.markDirty();
+    // The Engine may still have networks from long ago.
+    facts.watch(["engineContact"], () => {
+      if (facts.now.engineContact.state === "answers") this.#loop.markDirty();
     });
   }
 
@@ -99,9 +99,9 @@ export class NetworkSweeper {
   }
 
   async #pass(): Promise<void> {
-    const { runtime, facts } = this.#components;
+    const { engine, facts } = this.#components;
     if (facts.now.mesh === undefined) return;
-    await runtime.sweepNetworks((name) => {
+    await engine.sweepNetworks((name) => {
       const { mesh, tasks } = facts.now;
       return (
         mesh === undefined || namesOf(mesh).includes(name) || localNamesOf(tasks).includes(name)

@@ -12,7 +12,7 @@ test("watchers of a field see its new value, and nothing of other fields or the 
   facts.set("mesh", mesh);
   facts.set("mesh", mesh);
   facts.set("lostLinks", new Set(["10.0.0.7"]));
-  facts.set("engine", undefined);
+  facts.set("engineDescription", undefined);
   assert.deepEqual(seen, ["first 7", "second 0", "second 1"]);
   assert.equal(facts.now.mesh, mesh, "the very same object");
 });

@@ -25,8 +25,8 @@ import type { Mesh } from "../../shared/mesh/mesh.ts";
 import type { TaskAssignment, TunnelKeys } from "../../shared/protocol/assignment.ts";
 import type { NodeCertificates } from "../../shared/protocol/host-certificates.ts";
 import type { MeshView } from "../datapath/index.ts";
+import type { EngineDescription } from "../engine/engine.ts";
 import type { KeeperEndpoint, PortResult } from "../keeper/protocol.ts";
-import type { RuntimeDescription } from "../runtime/runtime.ts";
 import type { EndpointOverrides } from "./mesh/corrected-mesh.ts";
 
 export interface NodeFacts {
@@ -36,13 +36,13 @@ export interface NodeFacts {
   readonly assigned: AssignedTasks;
   /** From the last daemon's files. */
   readonly last: LastTasks;
-  /** This node's tasks as they are, by ID. Empty until the runtime has listed its containers. */
+  /** This node's tasks as they are, by ID. Empty until the Engine has listed its containers. */
   readonly tasks: ReadonlyMap<string, LocalTask>;
-  /** Whether the runtime answers. */
-  readonly runtime: RuntimeAnswers;
+  /** Whether the Engine answers. */
+  readonly engineContact: EngineContact;
   /** From the first container that a stopping Engine signals, until the next Engine answers. */
   readonly isEngineStopping: boolean;
-  /** How often the runtime has reported a new or removed volume. */
+  /** How often the Engine has reported a new or removed volume. */
   readonly volumeEvents: number;
   /** The host shuts down in order. */
   readonly isShuttingDown: boolean;
@@ -54,9 +54,9 @@ export interface NodeFacts {
   readonly portResults: ReadonlyMap<string, PortResult>;
   /** Host-mode ports of local tasks, by task ID. */
   readonly claims: ReadonlyMap<string, PortClaim>;
-  /** Local tasks that stopped serving although their runtime does not say so. */
+  /** Local tasks that stopped serving although their Engine does not say so. */
   readonly silent: ReadonlySet<string>;
-  /** Local tasks that still run while the runtime has a problem. Undefined if it would end them. */
+  /** Local tasks that still run while the Engine has a problem. Undefined if it would end them. */
   readonly surviving: readonly string[] | undefined;
   /** The mesh that the kernel has. Set again by each pass. */
   readonly applied: AppliedMesh | undefined;
@@ -90,10 +90,10 @@ export interface NodeFacts {
   readonly tunnelBroken: boolean;
   /** This node's keys. Undefined until the kernel has been asked for them. */
   readonly encryption: NodeEncryption | undefined;
-  /** Undefined until the runtime has described itself, or is known to be away. */
+  /** Undefined until the Engine has described itself, or is known to be away. */
   readonly description: NodeDescription | undefined;
-  /** The runtime's part of the description, also from the last daemon's files. */
-  readonly engine: RuntimeDescription | undefined;
+  /** The Engine's part of the description, also from the last daemon's files. */
+  readonly engineDescription: EngineDescription | undefined;
   /** This node as its CSI plugins describe it. */
   readonly csi: readonly NodeCSIInfo[];
   /** Cluster volumes that are mounted here, or may be. */
@@ -140,10 +140,10 @@ export type Readiness =
   /** It is about to stop, or has stopped serving. Clients are refused, so that they can turn to another node. */
   | "closed";
 
-export interface RuntimeAnswers {
+export interface EngineContact {
   /** `silent`: it answered before. */
   readonly state: "unknown" | "answers" | "silent";
-  /** The cause, once the runtime has been away for longer than a restart takes. */
+  /** The cause, once the Engine has been away for longer than a restart takes. */
   readonly problem?: string;
 }
 
@@ -168,7 +168,7 @@ export interface Writers {
     | "tunnelKeys"
     | "tunnelBroken"
     | "certificates";
-  Worker: "tasks" | "runtime" | "isEngineStopping" | "volumeEvents";
+  Worker: "tasks" | "engineContact" | "isEngineStopping" | "volumeEvents";
   NodeDeparture: "isShuttingDown";
   KeeperLink: "endpoints" | "portResults";
   NodePorts: "claims";
@@ -184,7 +184,7 @@ export interface Writers {
     | "kernelProblems";
   ProxyLink: "confirmed" | "proxyCertificates" | "proxyPorts" | "proxyProblems" | "failingRoutes";
   NodeEncryptor: "encryption";
-  NodeDescriber: "description" | "engine";
+  NodeDescriber: "description" | "engineDescription";
   NodeVolumes: "csi" | "volumes";
   DeviceWatch: "devices";
   HostWatch: "hostProblems" | "hiddenRoutes";
@@ -210,7 +210,7 @@ const NOTHING_KNOWN: NodeFacts = {
   assigned: { tasks: [], isCurrent: false },
   last: { statuses: {}, drainingSince: {} },
   tasks: new Map(),
-  runtime: { state: "unknown" },
+  engineContact: { state: "unknown" },
   isEngineStopping: false,
   volumeEvents: 0,
   isShuttingDown: false,
@@ -239,7 +239,7 @@ const NOTHING_KNOWN: NodeFacts = {
   tunnelBroken: false,
   encryption: undefined,
   description: undefined,
-  engine: undefined,
+  engineDescription: undefined,
   csi: [],
   volumes: [],
   devices: {},
@@ -283,12 +283,12 @@ export class FactTable {
   }
 }
 
-/** The task's status. Until the runtime has listed its containers, it is the one in the last daemon's files. */
+/** The task's status. Until the Engine has listed its containers, it is the one in the last daemon's files. */
 export function statusOf({ tasks, last }: NodeFacts, taskID: string): TaskStatus | undefined {
   return tasks.get(taskID)?.status ?? last.statuses[taskID];
 }
 
-/** Until the runtime has listed its containers, a task with claimed ports counts as listening: it started long ago. */
+/** Until the Engine has listed its containers, a task with claimed ports counts as listening: it started long ago. */
 export function readinessOf(facts: NodeFacts, taskID: string): Readiness | undefined {
   // The kernel drops the resets of a draining task, so new clients would get no answer at all.
   if (facts.silent.has(taskID)) return "closed";

@@ -115,7 +115,7 @@ export class KeeperLink implements Startable {
   /** A new keeper does not follow the Engine yet. The worker makes the same call when the Engine returns. */
   #resumeSignals(): void {
     const { facts, keeper, log } = this.#components;
-    if (facts.now.runtime.state !== "answers") return;
+    if (facts.now.engineContact.state !== "answers") return;
     keeper
       .followSignals()
       .catch((error: unknown) => log.debug("the keeper does not follow the Engine", { error }));

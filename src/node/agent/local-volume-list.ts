@@ -1,8 +1,8 @@
-/** Keeps the list of the runtime's local volumes. Managers return tasks to the node that has theirs. */
+/** Keeps the list of the Engine's local volumes. Managers return tasks to the node that has theirs. */
 import { type Clock, within } from "../../base/clock.ts";
 import { Reconciler } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
-import type { Runtime, VolumeNames } from "../runtime/runtime.ts";
+import type { Engine, VolumeNames } from "../engine/engine.ts";
 
 /** A description has at most 64 KB. A longer list is not reported, and managers go by the node's tasks alone. */
 const LIST_BYTES_MAX = 40_000;
@@ -11,7 +11,7 @@ const LIST_MS_MAX = 2_000;
 const RETRY_MS = 5_000;
 
 export interface LocalVolumeListComponents {
-  readonly runtime: Runtime;
+  readonly engine: Engine;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -21,13 +21,13 @@ export class LocalVolumeList {
   readonly #reconciler: Reconciler;
   #names: VolumeNames = {};
 
-  constructor({ runtime, clock, log }: LocalVolumeListComponents, onListed: () => void) {
+  constructor({ engine, clock, log }: LocalVolumeListComponents, onListed: () => void) {
     this.#clock = clock;
     this.#reconciler = new Reconciler({
       clock,
       retryMs: RETRY_MS,
       pass: async () => {
-        const names = await runtime.localVolumes();
+        const names = await engine.localVolumes();
         this.#names = JSON.stringify(names).length > LIST_BYTES_MAX ? {} : names;
         onListed();
       },

@@ -245,7 +245,7 @@ test("a finished job does not run again after a power failure", async () => {
   const job = makeTask("t2");
   await node.assign(task);
   await node.assign(task, job);
-  node.runtime.exit("t2", 0);
+  node.engine.exit("t2", 0);
   await node.settle();
   // Only the disk is left. The job's container is gone, and managers have not learned of its end.
   cpSync(pathOf("before/agent"), pathOf("after/agent"), { recursive: true });

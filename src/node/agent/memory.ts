@@ -90,7 +90,7 @@ export class MemoryFiles {
       const hidden = hiddenIn(facts.now);
       return this.#textOf(mesh === undefined ? {} : { mesh, ...present({ hidden, ready }) });
     });
-    facts.watch(["assigned", "tasks", "engine"], () => this.#tasks.markDirty());
+    facts.watch(["assigned", "tasks", "engineDescription"], () => this.#tasks.markDirty());
     facts.watch(["mesh"], () => this.#markMesh());
     facts.watch(["announced"], () => this.#mesh.markDirty());
   }
@@ -250,7 +250,7 @@ class KeptFile {
   }
 }
 
-function ownTasksOf({ assigned, tasks, last, engine }: NodeFacts): OwnTasks {
+function ownTasksOf({ assigned, tasks, last, engineDescription }: NodeFacts): OwnTasks {
   const known = assigned.tasks.map(({ task }) => withoutQuotedSecret(task));
   const statuses = known.flatMap((task) => {
     const { id } = task;
@@ -267,7 +267,7 @@ function ownTasksOf({ assigned, tasks, last, engine }: NodeFacts): OwnTasks {
     tasks: known,
     statuses: Object.fromEntries(statuses),
     drainingSince: Object.fromEntries(drains),
-    ...defined({ runtime: engine }),
+    ...defined({ runtime: engineDescription }),
   };
 }
 

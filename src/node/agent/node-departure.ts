@@ -3,7 +3,7 @@ import { type Clock, delay, within } from "../../base/clock.ts";
 import type { Logger } from "../../base/logger.ts";
 import { DEFAULT_STOP_GRACE_MS } from "../../shared/cluster/services/service-defaults.ts";
 import { stopGraceMsOf } from "../../shared/cluster/tasks/stop-times.ts";
-import type { Runtime } from "../runtime/runtime.ts";
+import type { Engine } from "../engine/engine.ts";
 import type { FactsOf, NodeFacts } from "./facts.ts";
 import type { KeeperLink } from "./keeper-link.ts";
 import type { MeshApplier } from "./mesh/applier.ts";
@@ -21,7 +21,7 @@ const ANNOUNCED_MS = 500;
 
 export interface NodeDepartureComponents {
   readonly facts: FactsOf<"NodeDeparture">;
-  readonly runtime: Runtime;
+  readonly engine: Engine;
   readonly worker: Worker;
   readonly silent: SilentTasks;
   readonly applier: MeshApplier;
@@ -91,11 +91,11 @@ export class NodeDeparture {
   }
 
   async #removeAll(): Promise<void> {
-    const { facts, runtime, worker, log } = this.#components;
+    const { facts, engine, worker, log } = this.#components;
     await worker.emptied();
     if (facts.now.mesh === undefined) return;
     try {
-      await runtime.sweepNetworks(() => false, true);
+      await engine.sweepNetworks(() => false, true);
     } catch (error) {
       // A user's own container is on a network with a local driver, such as macvlan, which works without the cluster.
       log.warn("a network of the mesh stays on the Engine", { error });

@@ -3,8 +3,8 @@ import { it } from "node:test";
 import { silentLogger } from "../../base/logger.ts";
 import { FakeClock } from "../../base/testing/fake-clock.ts";
 import type { NodeDescription } from "../../shared/cluster/objects.ts";
+import { FakeEngine } from "../engine/testing/fake-engine.ts";
 import { type Interfaces } from "../keeper/own-interfaces.ts";
-import { FakeRuntime } from "../runtime/testing/fake-runtime.ts";
 import { FactTable } from "./facts.ts";
 import { hostAddresses, NodeDescriber } from "./node-describer.ts";
 
@@ -35,11 +35,11 @@ it("the node is described again when an address was added, and only then", async
   const reported: NodeDescription[] = [];
   const facts = factsWithKeys();
   facts.watch(["description"], () => reported.push(facts.now.description as NodeDescription));
-  const runtime = new FakeRuntime();
+  const engine = new FakeEngine();
   let interfaces = HOST;
   const describer = new NodeDescriber({
     hostname: "n1",
-    runtime,
+    engine,
     clock,
     log: silentLogger,
     interfaces: () => interfaces,
@@ -53,12 +53,12 @@ it("the node is described again when an address was added, and only then", async
   interfaces = { ...HOST, eth1: [ipv4("10.1.0.5")] };
   clock.advance(5_000);
   assert.deepEqual(reported.at(-1)?.addresses, ["10.1.0.5", "172.17.0.1", "192.168.99.100"]);
-  const engine = { engineVersion: "fake", labels: {}, plugins: [{ type: "Log", name: "loki" }] };
-  const described = { ...(await runtime.describe()), engine };
-  mock.method(runtime, "describe", async () => described);
+  const withLoki = { engineVersion: "fake", labels: {}, plugins: [{ type: "Log", name: "loki" }] };
+  const described = { ...(await engine.describe()), engine: withLoki };
+  mock.method(engine, "describe", async () => described);
   clock.advance(300_000);
   await new Promise((resolve) => setImmediate(resolve));
-  assert.deepEqual(reported.at(-1)?.engine, engine, "a plugin that was installed meanwhile");
+  assert.deepEqual(reported.at(-1)?.engine, withLoki, "a plugin that was installed meanwhile");
   await describer.stop();
   assert.deepEqual(clock.pending(), []);
 });
@@ -71,7 +71,7 @@ it("addresses that cannot be read now are read later", async ({ mock }) => {
   facts.watch(["description"], onChange);
   const describer = new NodeDescriber({
     hostname: "n1",
-    runtime: new FakeRuntime(),
+    engine: new FakeEngine(),
     clock,
     log: silentLogger,
     interfaces,
@@ -97,7 +97,7 @@ it("the host's interfaces are read after an event about a link, and once a minut
   const datapath = { linkEvents: 0 };
   const describer = new NodeDescriber({
     hostname: "n1",
-    runtime: new FakeRuntime(),
+    engine: new FakeEngine(),
     clock,
     log: silentLogger,
     interfaces,
@@ -123,21 +123,21 @@ it("an Engine that lists its containers and does not describe itself yet is aske
   mock,
 }) => {
   const clock = new FakeClock();
-  const runtime = new FakeRuntime();
+  const engine = new FakeEngine();
   const onChange = mock.fn();
   const facts = factsWithKeys();
   facts.watch(["description"], onChange);
   const describer = new NodeDescriber({
     hostname: "n1",
-    runtime,
+    engine,
     clock,
     log: silentLogger,
     facts,
     interfaces: () => HOST,
   });
-  runtime.setAvailable(false);
+  engine.setAvailable(false);
   await assert.rejects(describer.refresh());
-  runtime.setAvailable(true);
+  engine.setAvailable(true);
   clock.advance(5_000);
   await new Promise((resolve) => setImmediate(resolve));
   assert.equal(onChange.mock.callCount(), 1);

@@ -1,4 +1,4 @@
-/** This node's description: the runtime's own and the host's addresses. Both are read again at intervals. */
+/** This node's description: the Engine's own and the host's addresses. Both are read again at intervals. */
 
 import type { Clock, Timer } from "../../base/clock.ts";
 import { defined, present } from "../../base/data/defined.ts";
@@ -7,8 +7,8 @@ import type { Logger } from "../../base/logger.ts";
 import { MTU_ETHERNET } from "../../shared/cluster/networks/network-constants.ts";
 import { NODE_FEATURES } from "../../shared/cluster/nodes/node-features.ts";
 import type { NodeDescription } from "../../shared/cluster/objects.ts";
+import type { Engine, EngineDescription } from "../engine/engine.ts";
 import { type Interfaces, ownInterfaces } from "../keeper/own-interfaces.ts";
-import type { Runtime, RuntimeDescription } from "../runtime/runtime.ts";
 import type { FactsOf } from "./facts.ts";
 import { LocalVolumeList } from "./local-volume-list.ts";
 import type { MeshDatapath } from "./mesh/applier.ts";
@@ -22,7 +22,7 @@ const ENGINE_POLL_MS = 300_000;
 /** Plugins may be installed at any time, and tasks wait for them. */
 const PLUGINS_POLL_MS = 15_000;
 /**
- * A runtime that lists its containers but does not describe itself is asked again after this time. Without a
+ * An Engine that lists its containers but does not describe itself is asked again after this time. Without a
  * description there is no session.
  */
 const ENGINE_RETRY_MS = 5_000;
@@ -32,7 +32,7 @@ const OWN_LINK = /^(weft|wv)/;
 export interface NodeDescriberComponents {
   readonly facts: FactsOf<"NodeDescriber">;
   readonly hostname: string;
-  readonly runtime: Runtime;
+  readonly engine: Engine;
   readonly clock: Clock;
   readonly log: Logger;
   readonly interfaces?: (() => Interfaces) | undefined;
@@ -46,10 +46,10 @@ export class NodeDescriber implements Startable {
   readonly #components: NodeDescriberComponents;
   readonly #interfaces: () => Interfaces;
   readonly #localVolumes: LocalVolumeList;
-  /** The runtime has described itself, or is known to be away. */
+  /** The Engine has described itself, or is known to be away. */
   #isKnown = false;
-  /** Part of the description while the runtime is away. */
-  #runtimeProblem: string | undefined;
+  /** Part of the description while the Engine is away. */
+  #engineProblem: string | undefined;
   #timer: Timer | undefined;
   /** The datapath's count of events when the interfaces were read last, and the intervals since then. */
   #linkEvents: number | undefined;
@@ -63,7 +63,7 @@ export class NodeDescriber implements Startable {
     this.#interfaces = components.interfaces ?? ownInterfaces;
     this.#localVolumes = new LocalVolumeList(components, () => this.#check());
     components.facts.watch(["volumeEvents"], () => void this.#localVolumes.refresh());
-    components.facts.watch(["runtime"], () => void this.#onRuntime());
+    components.facts.watch(["engineContact"], () => void this.#onEngineContact());
     // Other nodes wait for a new key or a volume, and tasks for a plugin or a device.
     components.facts.watch(
       [
@@ -85,9 +85,9 @@ export class NodeDescriber implements Startable {
     );
   }
 
-  /** From the last daemon. It describes a node whose runtime does not start with the host. */
-  remember(runtime: RuntimeDescription | undefined): void {
-    this.#components.facts.set("engine", runtime);
+  /** From the last daemon. It describes a node whose Engine does not start with the host. */
+  remember(description: EngineDescription | undefined): void {
+    this.#components.facts.set("engineDescription", description);
   }
 
   start(): void {
@@ -102,18 +102,21 @@ export class NodeDescriber implements Startable {
     this.#pluginsTimer?.cancel();
   }
 
-  /** Asks the runtime: it answers for the first time, or again and may be another version. */
+  /** Asks the Engine: it answers for the first time, or again and may be another version. */
   async refresh(): Promise<void> {
-    const { facts, runtime } = this.#components;
+    const { facts, engine } = this.#components;
     try {
-      const [engine] = await Promise.all([runtime.describe(), this.#localVolumes.refresh()]);
-      facts.set("engine", engine);
+      const [engineDescription] = await Promise.all([
+        engine.describe(),
+        this.#localVolumes.refresh(),
+      ]);
+      facts.set("engineDescription", engineDescription);
     } catch (error) {
       this.#armEngineTimer(ENGINE_RETRY_MS);
       throw error;
     }
     this.#isKnown = true;
-    this.#runtimeProblem = undefined;
+    this.#engineProblem = undefined;
     this.#compare();
     this.#armEngineTimer(ENGINE_POLL_MS);
     this.#armPluginsTimer();
@@ -121,10 +124,10 @@ export class NodeDescriber implements Startable {
 
   #armPluginsTimer(): void {
     if (this.#stopped) return;
-    const { clock, log, runtime } = this.#components;
+    const { clock, log, engine } = this.#components;
     this.#pluginsTimer?.cancel();
     this.#pluginsTimer = clock.timer("engine plugins", PLUGINS_POLL_MS, () => {
-      runtime
+      engine
         .hasOtherPlugins()
         .then((isOther) => (isOther ? this.refresh() : this.#armPluginsTimer()))
         .catch((error: unknown) => {
@@ -145,15 +148,15 @@ export class NodeDescriber implements Startable {
     });
   }
 
-  async #onRuntime(): Promise<void> {
+  async #onEngineContact(): Promise<void> {
     const { facts, log } = this.#components;
-    const { state, problem } = facts.now.runtime;
+    const { state, problem } = facts.now.engineContact;
     if (state === "answers") {
       await this.refresh().catch((error: unknown) => {
         log.warn("the container runtime does not describe itself", { error });
       });
     } else if (problem !== undefined) {
-      this.#runtimeProblem = problem;
+      this.#engineProblem = problem;
       this.#isKnown = true;
       this.#compare();
     }
@@ -184,13 +187,14 @@ export class NodeDescriber implements Startable {
 
   #compare(): void {
     const { facts, hostname, publishDefault = [] } = this.#components;
-    const { engine, description, kernelProblems, encryption, csi, volumes, uplinkMTU } = facts.now;
-    if (engine === undefined || encryption === undefined || !this.#isKnown) return;
+    const { engineDescription, description, kernelProblems, encryption, csi, volumes, uplinkMTU } =
+      facts.now;
+    if (engineDescription === undefined || encryption === undefined || !this.#isKnown) return;
     const { devices, failingRoutes, floating, hiddenRoutes, hostProblems, proxyProblems } =
       facts.now;
     const found = this.#interfaces();
-    const { keepsContainers: _keeps, ...ofEngine } = engine;
-    const runtimeProblem = this.#runtimeProblem;
+    const { keepsContainers: _keeps, ...ofEngine } = engineDescription;
+    const runtimeProblem = this.#engineProblem;
     const survivingTasks = runtimeProblem === undefined ? undefined : facts.now.surviving;
     const next: NodeDescription = {
       ...ofEngine,

@@ -10,7 +10,7 @@ import type { OwnKernel } from "../../shared/mesh/own-kernel.ts";
 import type { HostTrace, TraceQuestion } from "../../shared/mesh/trace-result.ts";
 import type { MeasuredUsage } from "../../shared/protocol/assignment.ts";
 import { kernelTraffic } from "../datapath/index.ts";
-import type { Runtime } from "../runtime/runtime.ts";
+import type { Engine } from "../engine/engine.ts";
 import type { FactReader } from "./facts.ts";
 import type { ProxyLink } from "./http/proxy-link.ts";
 import { requestFamilies } from "./http/request-metrics.ts";
@@ -24,7 +24,7 @@ import { measureUsage } from "./tasks/task-usage.ts";
 export interface NodeQueriesComponents {
   readonly facts: FactReader;
   readonly clock: Clock;
-  readonly runtime: Pick<Runtime, "disks">;
+  readonly engine: Pick<Engine, "disks">;
   readonly datapath: MeshDatapath;
   readonly ports: NodePorts;
   readonly proxy: ProxyLink;
@@ -56,11 +56,11 @@ export class NodeQueries {
   }
 
   async usage(): Promise<MeasuredUsage> {
-    const { facts, clock, runtime } = this.#components;
+    const { facts, clock, engine } = this.#components;
     const running = [...facts.now.tasks.values()].filter(
       ({ status }) => status.state === "running",
     );
-    const [tasks, disks] = await Promise.all([measureUsage(running, clock), runtime.disks()]);
+    const [tasks, disks] = await Promise.all([measureUsage(running, clock), engine.disks()]);
     const [disk] = disks.toSorted((a, b) => a.freeBytes - b.freeBytes);
     // On Linux this is MemAvailable of proc_meminfo(5).
     return { tasks, availableMemoryBytes: freemem(), ...defined({ disk }) };

@@ -49,7 +49,7 @@ async function nodeWithPlugin(t: TestContext) {
     locate: async () => plugin.at(directory),
   });
   node.secrets.set("s1", Buffer.from("hush"));
-  node.runtime.plugins = [{ type: "csinode", name: "csi:latest" }];
+  node.engine.plugins = [{ type: "csinode", name: "csi:latest" }];
   t.after(async () => {
     await node.agent.stop();
     await plugin[Symbol.asyncDispose]();
@@ -70,7 +70,7 @@ test("a volume is mounted before its first task, and unmounted after its last", 
   await node.assign(user("t1"), user("t2"));
   await node.wait();
   assert.deepEqual([node.phaseOf("t1"), node.phaseOf("t2")], ["running", "running"]);
-  assert.deepEqual(node.runtime.containerOf("t1")?.config.mounts, [
+  assert.deepEqual(node.engine.containerOf("t1")?.config.mounts, [
     { type: "bind", source: join(directory, "data/published/v1"), target: "/data", readOnly: true },
   ]);
   assert.deepEqual(plugin.secrets, { token: "hush" });
@@ -114,8 +114,8 @@ test("a task whose volume cannot be mounted shows the reason", async (t) => {
 
 test("plugins are found that are installed or removed while the node runs", async (t) => {
   const { node } = await nodeWithPlugin(t);
-  const found = async (plugins: typeof node.runtime.plugins) => {
-    node.runtime.plugins = plugins;
+  const found = async (plugins: typeof node.engine.plugins) => {
+    node.engine.plugins = plugins;
     for (let waits = 0; waits < 3; waits += 1) await node.wait();
     return node.reporter.description?.csi?.map(({ pluginName }) => pluginName);
   };

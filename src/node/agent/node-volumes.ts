@@ -72,7 +72,7 @@ export class NodeVolumes {
     facts.watch(["assigned", "tasks"], () => {
       if (this.#mounted.size > 0) this.#unmounting.markDirty();
     });
-    facts.watch(["engine"], () => this.#describing.markDirty());
+    facts.watch(["engineDescription"], () => this.#describing.markDirty());
   }
 
   /** Reads the volumes that the last daemon has mounted. */
@@ -173,7 +173,7 @@ export class NodeVolumes {
 
   async #describe(): Promise<void> {
     const { facts } = this.#components;
-    const installed = facts.now.engine?.engine.plugins ?? [];
+    const installed = facts.now.engineDescription?.engine.plugins ?? [];
     const names = installed.filter(({ type }) => type === CSI_NODE).map(({ name }) => name);
     const infos = await Promise.allSettled(
       names.map(async (name) => (await this.#pluginOf(name)).info(name)),

@@ -9,7 +9,7 @@ import { defined } from "../../base/data/defined.ts";
 import { type FileFormat, formatFields, readFormatted } from "../../base/disk/file-format.ts";
 import { replaceFile, syncEntries, writeFailure } from "../../base/disk/files.ts";
 import type { Task, TaskStatus } from "../../shared/cluster/objects.ts";
-import type { RuntimeDescription } from "../runtime/runtime.ts";
+import type { EngineDescription } from "../engine/engine.ts";
 
 const FORMAT: FileFormat = { current: 1, since: "0.6.0", migrations: [] };
 /** The file is written anew when its changes exceed its first line by this many characters. */
@@ -21,8 +21,8 @@ export interface OwnTasks {
   readonly statuses: Readonly<Record<string, TaskStatus>>;
   /** When tasks began to drain, by task ID, in milliseconds since 1970. Absent in files of earlier versions. */
   readonly drainingSince?: Readonly<Record<string, number>>;
-  /** The runtime's description of this node. */
-  readonly runtime?: RuntimeDescription;
+  /** The Engine's description of this node. The files of all versions have it under this name. */
+  readonly runtime?: EngineDescription;
 }
 
 interface Entry {
@@ -35,7 +35,7 @@ interface Line {
   readonly entries: readonly Entry[];
   /** IDs of tasks. */
   readonly removed?: readonly string[];
-  readonly runtime?: RuntimeDescription;
+  readonly runtime?: EngineDescription;
 }
 
 /** The content of the file as JSON, for comparisons. */
@@ -101,7 +101,7 @@ export function decodeJournal(path: string, text: string): OwnTasks & { readonly
   const [head = "", ...rest] = text.split("\n");
   const first: object = readFormatted(path, head, FORMAT);
   const byID = new Map<string, Entry>();
-  let runtime: RuntimeDescription | undefined;
+  let runtime: EngineDescription | undefined;
   for (const line of [first as Line, ...wholeLines(rest)]) {
     for (const id of line.removed ?? []) byID.delete(id);
     for (const entry of line.entries) byID.set(entry.task.id, entry);

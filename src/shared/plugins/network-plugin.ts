@@ -1,5 +1,5 @@
 /**
- * The name of Weft's network plugin and the options of its networks. The runtime sets them, and the keeper reads them.
+ * The name of Weft's network plugin and the options of its networks. The Engine sets them, and the keeper reads them.
  * A network without options is routed like the mesh's own: each task has an address of its own, and there is no bridge.
  */
 

@@ -128,9 +128,9 @@ export interface TaskLogMessage {
   readonly taskID: string;
   readonly nodeID: string;
   readonly stream: "stdout" | "stderr";
-  /** The runtime's timestamp: RFC 3339 with nanoseconds. */
+  /** The Engine's timestamp: RFC 3339 with nanoseconds. */
   readonly timestamp: string;
-  /** Details from the log driver (`--log-opt env=…`, `labels=…`) in the runtime's form: `a=1,b=2`, escaped as in a URL. */
+  /** Details from the log driver (`--log-opt env=…`, `labels=…`) in the Engine's form: `a=1,b=2`, escaped as in a URL. */
   readonly details?: string;
   /** One line with its newline, or raw output of a TTY. */
   readonly data: Uint8Array;

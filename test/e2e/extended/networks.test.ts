@@ -10,7 +10,7 @@ import { DOCKER_CLIS } from "../../../src/lab/docker-clis.ts";
 import type { Host } from "../../../src/lab/host.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
-import { FakePlugin, secretAnswer } from "../../../src/node/runtime/testing/fake-plugin.ts";
+import { FakePlugin, secretAnswer } from "../../../src/node/engine/testing/fake-plugin.ts";
 import { type RunningTask, Swarm, weft } from "../../support/swarm.ts";
 import { hasWireGuard } from "../../support/wireguard.ts";
 

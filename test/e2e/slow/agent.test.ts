@@ -19,7 +19,7 @@ import {
   makeMesh,
   makeTask,
 } from "../../../src/node/agent/testing/fakes.ts";
-import { DockerRuntime } from "../../../src/node/runtime/docker/docker-runtime.ts";
+import { DockerEngine } from "../../../src/node/engine/docker/docker-engine.ts";
 import type { PortConfig, Task } from "../../../src/shared/cluster/objects.ts";
 import { NO_PAYLOADS } from "../../../src/shared/protocol/assignment.ts";
 import { KeeperHost } from "./keeper-host.ts";
@@ -30,20 +30,20 @@ const STOPS_AT_ONCE = "trap 'exit 0' TERM; while :; do sleep 0.1; done";
 describe("the agent on a real host", { skip }, () => {
   let lab: Lab;
   let keeper: KeeperHost;
-  let runtime: DockerRuntime;
+  let engine: DockerEngine;
   let directory: string;
   let agent: Agent;
   let reporter: FakeReporter;
   let datapath: FakeDatapath;
 
-  const engine = (...args: string[]) => lab.host(1).engineOk(args);
+  const engineOk = (...args: string[]) => lab.host(1).engineOk(args);
   const startAgent = async () => {
     reporter = new FakeReporter();
     datapath = new FakeDatapath();
     agent = new Agent(
       {
         ...fakeAgentParts(),
-        runtime,
+        engine,
         keeper: keeper.client,
         ensureKeeper: async () => {},
         datapath,
@@ -79,13 +79,13 @@ describe("the agent on a real host", { skip }, () => {
     lab = await Lab.create({ hosts: 1, clients: 0, images: ["busybox"] });
     keeper = new KeeperHost(lab.host(1));
     await keeper.start();
-    runtime = new DockerRuntime({ clock: systemClock }, { socketPath: lab.host(1).engineSocket });
+    engine = new DockerEngine({ clock: systemClock }, { socketPath: lab.host(1).engineSocket });
     directory = mkdtempSync(join(tmpdir(), "weft-agent-"));
     await startAgent();
   });
   after(async () => {
     await agent?.stop();
-    runtime?.close();
+    engine?.close();
     await lab?.[Symbol.asyncDispose]();
     if (directory !== undefined) rmSync(directory, { recursive: true });
   });
@@ -94,18 +94,21 @@ describe("the agent on a real host", { skip }, () => {
     const ingress = { name: "ingress", subnets: ["10.0.0.0/24"] };
     const subnet = async () =>
       (
-        await engine("network", "inspect", "-f", "{{(index .IPAM.Config 0).Subnet}}", "ingress")
+        await engineOk("network", "inspect", "-f", "{{(index .IPAM.Config 0).Subnet}}", "ingress")
       ).trim();
-    await Promise.all([runtime.ensureNetwork(ingress), runtime.ensureNetwork(ingress)]);
-    assert.equal((await engine("network", "ls", "-q", "-f", "driver=weft")).split("\n").length, 2);
-    await engine("network", "prune", "-f");
-    await runtime.ensureNetwork(ingress);
+    await Promise.all([engine.ensureNetwork(ingress), engine.ensureNetwork(ingress)]);
+    assert.equal(
+      (await engineOk("network", "ls", "-q", "-f", "driver=weft")).split("\n").length,
+      2,
+    );
+    await engineOk("network", "prune", "-f");
+    await engine.ensureNetwork(ingress);
     assert.equal(await subnet(), "10.0.0.0/24");
-    await runtime.ensureNetwork({ ...ingress, subnets: ["10.9.0.0/16"] });
+    await engine.ensureNetwork({ ...ingress, subnets: ["10.9.0.0/16"] });
     assert.equal(await subnet(), "10.9.0.0/16");
-    await runtime.removeNetwork("ingress");
-    await runtime.removeNetwork("ingress");
-    assert.equal(await engine("network", "ls", "-q", "-f", "driver=weft"), "");
+    await engine.removeNetwork("ingress");
+    await engine.removeNetwork("ingress");
+    assert.equal(await engineOk("network", "ls", "-q", "-f", "driver=weft"), "");
   });
 
   it("runs tasks with their assigned addresses", async (t) => {
@@ -115,7 +118,7 @@ describe("the agent on a real host", { skip }, () => {
     for (const id of ["t1", "t2", "t3"]) await reached(id, "running");
     t.diagnostic(`three tasks ran after ${Math.round(performance.now() - began)} ms`);
     const format = "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}";
-    assert.equal((await engine("inspect", "-f", format, "web.1.t2")).trim(), addressOf("t2"));
+    assert.equal((await engineOk("inspect", "-f", format, "web.1.t2")).trim(), addressOf("t2"));
     assert.equal((await keeper.links()).length, 3);
     assert.equal(datapath.last?.localLinks.length, 3);
     assert.ok(datapath.last?.reservedPorts.has("tcp/8080"));
@@ -123,7 +126,8 @@ describe("the agent on a real host", { skip }, () => {
   });
 
   it("adopts running tasks after a restart of the daemon", async () => {
-    const startedAt = () => engine("inspect", "-f", "{{.State.StartedAt}}", "web.1.t1", "web.1.t2");
+    const startedAt = () =>
+      engineOk("inspect", "-f", "{{.State.StartedAt}}", "web.1.t1", "web.1.t2");
     const before = await startedAt();
     await agent.stop();
     await startAgent();
@@ -132,7 +136,7 @@ describe("the agent on a real host", { skip }, () => {
     await until(async () => (await keeper.links()).length === 2, { what: "t3 to go" });
     assert.deepEqual(reporter.statesOf("t1"), ["running"]);
     assert.equal(await startedAt(), before);
-    await until(async () => (await engine("ps", "-aq")).trim().split("\n").length === 2, {
+    await until(async () => (await engineOk("ps", "-aq")).trim().split("\n").length === 2, {
       what: "t3's container to be removed",
     });
   });
@@ -157,7 +161,7 @@ describe("the agent on a real host", { skip }, () => {
   });
 
   it("reports the end of a container that was killed", async () => {
-    await engine("kill", "web.1.t2");
+    await engineOk("kill", "web.1.t2");
     await reached("t2", "failed");
     assert.ok(reporter.lines.includes("t2 failed: task: non-zero exit (137)"));
   });
@@ -173,8 +177,8 @@ describe("the agent on a real host", { skip }, () => {
 
   it("leaves nothing behind when the node leaves the cluster", async () => {
     await agent.clear();
-    assert.equal(await engine("ps", "-aq"), "");
-    assert.equal(await engine("network", "ls", "-q", "-f", "driver=weft"), "");
+    assert.equal(await engineOk("ps", "-aq"), "");
+    assert.equal(await engineOk("network", "ls", "-q", "-f", "driver=weft"), "");
     assert.deepEqual(await keeper.links(), []);
   });
 

@@ -17,7 +17,7 @@ import { LIFETIME_S } from "../../../src/node/keeper/address-on-link.ts";
 import { ProbeListener } from "../../../src/node/keeper/probe-listener.ts";
 import type { HttpProxy } from "../../../src/node/proxy/proxy.ts";
 import { FakeProxy } from "../../../src/node/proxy/testing/fake-proxy.ts";
-import { ENGINE_SOCKET, Engine } from "./edges/engine.ts";
+import { ENGINE_SOCKET, SimEngine } from "./edges/engine.ts";
 import { Kernel } from "./edges/kernel.ts";
 import { SimLAN } from "./edges/lan.ts";
 import { RemoteClient, remote } from "./edges/remote.ts";
@@ -42,7 +42,7 @@ export class SimNode {
   readonly keeper = new FakeKeeper();
   /** It outlives daemons, as HAProxy does. */
   readonly proxy = new FakeProxy();
-  readonly engine: Engine;
+  readonly engine: SimEngine;
   readonly kernel = new Kernel();
   readonly lan: SimLAN;
   /** The process of Engine, keeper and CSI plugin. It outlives daemons. */
@@ -57,7 +57,7 @@ export class SimNode {
     this.host = host;
     this.lan = new SimLAN(host, this.keeper);
     installEtcd(host);
-    this.engine = new Engine(host, this.keeper);
+    this.engine = new SimEngine(host, this.keeper);
     this.engine.plugins = STORAGE_PLUGINS;
     this.services = this.#boot();
   }
@@ -176,7 +176,7 @@ export class SimNode {
         random,
         log,
         plugins,
-        runtime: remote(this.engine, () => this.services, engineClient),
+        engine: remote(this.engine, () => this.services, engineClient),
         keeper: remote(this.keeper, () => this.services),
         datapath: this.kernel as unknown as Datapath,
         lan: this.lan,

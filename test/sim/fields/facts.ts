@@ -1,5 +1,5 @@
 /** What a simulated cluster has done, as lines of text. No line repeats a stored spec, because that proves no effect. */
-import { createBody } from "../../../src/node/runtime/docker/container-create.ts";
+import { createBody } from "../../../src/node/engine/docker/container-create.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 

@@ -5,7 +5,7 @@ import { createInterface } from "node:readline";
 import type { Host } from "../../../src/lab/host.ts";
 import { isBad } from "./outcomes.ts";
 
-interface EngineEvent {
+interface LoggedEvent {
   readonly Action: string;
   readonly Actor: { readonly ID: string; readonly Attributes: Readonly<Record<string, string>> };
   readonly timeNano: number;
@@ -32,7 +32,7 @@ export class ContainerLog {
     const request = get({ socketPath: host.engineSocket, path, agent: false });
     const [events] = (await once(request, "response")) as [IncomingMessage];
     createInterface(events)
-      .on("line", (line) => this.#note(host.name, JSON.parse(line) as EngineEvent))
+      .on("line", (line) => this.#note(host.name, JSON.parse(line) as LoggedEvent))
       .on("error", () => this.endAll(host.name));
   }
 
@@ -55,7 +55,7 @@ export class ContainerLog {
     return [...this.#containers.values()].filter((container) => container.service === service);
   }
 
-  #note(node: string, { Action, Actor: { ID: id, Attributes }, timeNano }: EngineEvent): void {
+  #note(node: string, { Action, Actor: { ID: id, Attributes }, timeNano }: LoggedEvent): void {
     const { "com.docker.swarm.service.name": service = "", version = "" } = Attributes;
     const atMs = timeNano / 1e6;
     const known = this.#containers.get(id);

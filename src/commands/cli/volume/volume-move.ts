@@ -2,8 +2,8 @@
 import { systemClock } from "../../../base/clock.ts";
 import { messageOf } from "../../../base/errors.ts";
 import { IDENTITY_NAME, type MovableAnswer } from "../../../daemon/api/weft/volumes/move-answer.ts";
+import { EngineClient } from "../../../node/engine/docker/engine-client.ts";
 import { placeholderCertificate } from "../../../node/proxy/placeholder-certificate.ts";
-import { EngineClient } from "../../../node/runtime/docker/engine-client.ts";
 import { type MoveInit, moveVolume } from "../../volume-move/move-volume.ts";
 import { RsyncCopier } from "../../volume-move/rsync-copier.ts";
 import { rsyncImage } from "../../volume-move/rsync-image.ts";

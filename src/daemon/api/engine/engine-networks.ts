@@ -6,7 +6,7 @@ import {
   decodeNetworks,
 } from "../../../shared/docker/engine-objects.ts";
 import type { ApiCall } from "../request/call.ts";
-import { jsonOf } from "./engine.ts";
+import { jsonOf } from "./engine-proxy.ts";
 
 /** The name of Weft's network driver on the Engine. */
 export const WEFT_DRIVER = "weft";

@@ -3,7 +3,7 @@
 import * as v from "valibot";
 import type { Clock } from "../../../base/clock.ts";
 import { InvalidParameterError, SystemError } from "../../../base/errors.ts";
-import type { Engine } from "./engine.ts";
+import type { EngineProxy } from "./engine-proxy.ts";
 
 /**
  * The version is read again after this time, because the Engine may have been upgraded. After an error it is read
@@ -33,7 +33,7 @@ export interface EngineVersion {
 }
 
 export class EngineVersionCache {
-  readonly #engine: Pick<Engine, "askIfRunning">;
+  readonly #engine: Pick<EngineProxy, "askIfRunning">;
   readonly #clock: Clock;
   #known: EngineVersion | undefined;
   /** The `Server` header of the Engine to which `#known` belongs. */
@@ -43,7 +43,7 @@ export class EngineVersionCache {
   #asking: Promise<void> | undefined;
   #isAway = false;
 
-  constructor(engine: Pick<Engine, "askIfRunning">, clock: Clock) {
+  constructor(engine: Pick<EngineProxy, "askIfRunning">, clock: Clock) {
     this.#engine = engine;
     this.#clock = clock;
   }

@@ -4,7 +4,7 @@ import type { PinnedImage } from "../../../shared/cluster/objects.ts";
 import { decodeImage } from "../../../shared/docker/engine-objects.ts";
 import { isSameImage } from "../../../shared/docker/image-names.ts";
 import { identityOf } from "../../../shared/protocol/image-identity.ts";
-import { type EngineAnswer, jsonOf } from "./engine.ts";
+import { type EngineAnswer, jsonOf } from "./engine-proxy.ts";
 
 /** A lookup counts for a write within this time after its end. */
 const LOOKUP_MS_MAX = 15_000;

@@ -1,16 +1,16 @@
 /** The ports that images expose. An image with a known ID never changes, so the Engine is asked once. */
 
 import { decodeImage } from "../../../shared/docker/engine-objects.ts";
-import { type Engine, jsonOf } from "./engine.ts";
+import { type EngineProxy, jsonOf } from "./engine-proxy.ts";
 
 /** The maximum of remembered images. The Engine is asked again about others. */
 const IMAGES_MAX = 1_000;
 
 export class ImagePorts {
-  readonly #engine: Pick<Engine, "get">;
+  readonly #engine: Pick<EngineProxy, "get">;
   readonly #known = new Map<string, readonly string[]>();
 
-  constructor(engine: Pick<Engine, "get">) {
+  constructor(engine: Pick<EngineProxy, "get">) {
     this.#engine = engine;
   }
 

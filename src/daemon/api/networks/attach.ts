@@ -30,8 +30,8 @@ import {
   decodeRefusal,
 } from "../../../shared/docker/engine-objects.ts";
 import type { AssignedAttachment, AttachmentRequest } from "../../../shared/protocol/assignment.ts";
-import { jsonOf } from "../engine/engine.ts";
 import { engineNetwork, isPlaceholder } from "../engine/engine-networks.ts";
+import { jsonOf } from "../engine/engine-proxy.ts";
 import { type Answer, type ApiCall, bodyOf, param, passOn } from "../request/call.ts";
 import { inventName } from "../services/service-names.ts";
 import { hiddenAliases } from "./aliases.ts";

@@ -5,7 +5,7 @@ import { TASK_LABEL } from "../../../shared/cluster/engine-labels.ts";
 import { hidesIngress } from "../../../shared/cluster/networks/network-properties.ts";
 import type { PortConfig } from "../../../shared/cluster/objects.ts";
 import { decodeContainer, decodeContainerRows } from "../../../shared/docker/engine-objects.ts";
-import { jsonOf } from "../engine/engine.ts";
+import { jsonOf } from "../engine/engine-proxy.ts";
 import { type Answer, type ApiCall, passOn } from "../request/call.ts";
 import { Filters, readFilters } from "../request/filters.ts";
 import { localValues, PlaceholderNetworks } from "./placeholder-networks.ts";

@@ -2,7 +2,7 @@
 import { delay } from "../../../base/clock.ts";
 import type { Attachment, Network } from "../../../shared/cluster/objects.ts";
 import { decodeContainerRows } from "../../../shared/docker/engine-objects.ts";
-import { jsonOf } from "../engine/engine.ts";
+import { jsonOf } from "../engine/engine-proxy.ts";
 import type { ApiCall } from "../request/call.ts";
 
 /** After this time, a network with containers counts as used. */

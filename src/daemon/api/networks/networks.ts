@@ -23,13 +23,13 @@ import {
   decodeNetwork,
   decodePruned,
 } from "../../../shared/docker/engine-objects.ts";
-import { jsonOf } from "../engine/engine.ts";
 import {
   engineNetwork,
   engineNetworks,
   isPlaceholder,
   WEFT_DRIVER,
 } from "../engine/engine-networks.ts";
+import { jsonOf } from "../engine/engine-proxy.ts";
 import { type Answer, type ApiCall, bodyOf, boolParam, param, passOn } from "../request/call.ts";
 import { knowsVersion } from "../request/client-version.ts";
 import { Filters, parseFilters, readFilters } from "../request/filters.ts";

@@ -3,7 +3,7 @@ import type { Socket } from "node:net";
 import { TLSSocket } from "node:tls";
 import { recordOf } from "../../../base/data/decode.ts";
 import { peerOf } from "../../../kernel/system/peer-credentials.ts";
-import { jsonOf } from "../engine/engine.ts";
+import { jsonOf } from "../engine/engine-proxy.ts";
 
 /** A longer name of a program is cut. */
 const PROGRAM_LENGTH_MAX = 256;

@@ -1,12 +1,12 @@
 /** Finds the objects of this host that have the name of a task or service. They come first. */
 import { recordOf } from "../../../base/data/decode.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
-import { type Engine, jsonOf } from "../engine/engine.ts";
+import { type EngineProxy, jsonOf } from "../engine/engine-proxy.ts";
 
 /** A shorter name matches the beginning of an ID by chance: `db` does so for one container in 256. */
 const SHORT_ID_LENGTH = 12;
 
-export async function isLocalContainer(engine: Engine, name: string): Promise<boolean> {
+export async function isLocalContainer(engine: EngineProxy, name: string): Promise<boolean> {
   const container = await described(engine, `/containers/${encodeURIComponent(name)}/json`);
   if (container === undefined) return false;
   return container["Name"] === `/${name}` || name.length >= SHORT_ID_LENGTH;
@@ -14,7 +14,7 @@ export async function isLocalContainer(engine: Engine, name: string): Promise<bo
 
 /** The kind of object that `docker inspect` shows for this name before it looks for a service. */
 export async function namesakeOf(
-  engine: Engine,
+  engine: EngineProxy,
   snapshot: Snapshot,
   name: string,
 ): Promise<"an image" | "a network" | "a volume" | undefined> {
@@ -31,7 +31,7 @@ export async function namesakeOf(
   return volume !== undefined || isInCluster("volume") ? "a volume" : undefined;
 }
 
-async function described(engine: Engine, path: string) {
+async function described(engine: EngineProxy, path: string) {
   const answer = await engine.get(path);
   return answer.status === 200 ? recordOf(jsonOf(answer)) : undefined;
 }

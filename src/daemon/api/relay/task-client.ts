@@ -4,7 +4,7 @@ import type { ClientRequest, IncomingMessage, ServerResponse } from "node:http";
 import type { Duplex } from "node:stream";
 import { messageOf, UnavailableError, WeftError } from "../../../base/errors.ts";
 import { request as httpRequest } from "../../../base/net/node-http.ts";
-import { errorHead, forwardTo, pipeUpgraded, readAll } from "../engine/engine.ts";
+import { errorHead, forwardTo, pipeUpgraded, readAll } from "../engine/engine-proxy.ts";
 import { MAX_HEADER_BYTES } from "../request/http.ts";
 
 export interface TaskAnswer {

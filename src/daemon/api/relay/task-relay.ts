@@ -10,7 +10,7 @@ import { newID } from "../../../base/ids.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import type { Service, Task } from "../../../shared/cluster/objects.ts";
 import { taskName } from "../../../shared/cluster/tasks/task-names.ts";
-import { errorHead, jsonOf } from "../engine/engine.ts";
+import { errorHead, jsonOf } from "../engine/engine-proxy.ts";
 import type { ApiContext } from "../request/call.ts";
 import { clientSocketOf } from "../request/client-socket.ts";
 import { readBody, sendError, sendJson } from "../request/http.ts";

@@ -7,7 +7,7 @@ import type { Duplex } from "node:stream";
 import { recordOf } from "../../../base/data/decode.ts";
 import { ForbiddenError, NotFoundError, UnavailableError } from "../../../base/errors.ts";
 import { createServer } from "../../../base/net/node-http.ts";
-import { errorHead, jsonOf } from "../engine/engine.ts";
+import { errorHead, jsonOf } from "../engine/engine-proxy.ts";
 import { type EngineVersionCache, nearestVersion } from "../engine/engine-version.ts";
 import { inspectContainer } from "../networks/containers.ts";
 import { type ApiContext, passOn } from "../request/call.ts";

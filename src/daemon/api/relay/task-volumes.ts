@@ -1,7 +1,7 @@
 /** `/containers/TASK/volumes`: what only its node's Engine knows of a task's volumes. `weft volume move` asks for it. */
 import { SystemError } from "../../../base/errors.ts";
 import { decoder, labels, list, object, text, texts } from "../../../shared/docker/fields.ts";
-import { type Engine, jsonOf } from "../engine/engine.ts";
+import { type EngineProxy, jsonOf } from "../engine/engine-proxy.ts";
 
 export interface TaskVolumeAnswer {
   readonly Name: string;
@@ -16,7 +16,7 @@ const decodeContainers = decoder(list(object({ Id: text, Names: texts, Labels: l
 const decodeVolume = decoder(object({ Driver: text, Options: labels }));
 
 export async function taskVolumes(
-  engine: Engine,
+  engine: EngineProxy,
   containerID: string,
 ): Promise<readonly TaskVolumeAnswer[]> {
   const read = async (path: string) => {

@@ -5,7 +5,7 @@ import type { Clock } from "../../../base/clock.ts";
 import { InvalidParameterError } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
 import type { Codec } from "../../../shared/cluster/objects/schema.ts";
-import type { Engine, ForwardOptions } from "../engine/engine.ts";
+import type { EngineProxy, ForwardOptions } from "../engine/engine-proxy.ts";
 import type { ImageLookups } from "../engine/image-lookups.ts";
 import type { ImagePorts } from "../engine/image-ports.ts";
 import type { ClusterEvents } from "../system/cluster-events.ts";
@@ -16,7 +16,7 @@ import { readBody } from "./http.ts";
 /** Shared by all handlers. */
 export interface ApiContext {
   readonly backend: NodeBackend;
-  readonly engine: Engine;
+  readonly engine: EngineProxy;
   readonly images: ImagePorts;
   readonly lookups: ImageLookups;
   readonly events: ClusterEvents;

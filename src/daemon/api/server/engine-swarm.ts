@@ -3,7 +3,7 @@
  * the advice to run that command would lead the user in a circle.
  */
 import { decodeInfo } from "../../../shared/docker/engine-objects.ts";
-import { jsonOf } from "../engine/engine.ts";
+import { jsonOf } from "../engine/engine-proxy.ts";
 import type { ApiContext } from "../request/call.ts";
 import { NoClusterError } from "../request/manager.ts";
 

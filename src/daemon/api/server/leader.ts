@@ -9,7 +9,7 @@ import { SystemError, UnavailableError } from "../../../base/errors.ts";
 import { ELECTION_MS } from "../../../manager/etcd/elections.ts";
 import { WARNING_HEADER } from "../../../shared/cluster/nodes/manager-warning.ts";
 import { NO_LEADER_MESSAGE, NotLeaderError } from "../../../shared/cluster/not-leader.ts";
-import { jsonOf } from "../engine/engine.ts";
+import { jsonOf } from "../engine/engine-proxy.ts";
 import type { Answer, ApiCall, ApiRoute } from "../request/call.ts";
 import { readBody, sendError } from "../request/http.ts";
 import { warnIfOutdated } from "./outdated.ts";

@@ -9,15 +9,15 @@ import { afterEach, beforeEach, test } from "node:test";
 import { silentLogger } from "../../../base/logger.ts";
 import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import { pacedClock } from "../../../base/testing/paced-clock.ts";
-import { Engine } from "../engine/engine.ts";
-import { ask, type FakeEngine, startFakeEngine } from "../testing/fake-engine-api.ts";
+import { EngineProxy } from "../engine/engine-proxy.ts";
+import { ask, type FakeEngineApi, startFakeEngineApi } from "../testing/fake-engine-api.ts";
 import { FakeBackend } from "../testing/fake-manager.ts";
 import { ApiServer } from "./server.ts";
 
 const outsider = new FakeBackend();
 outsider.part = "outside";
 
-let engine: FakeEngine;
+let engine: FakeEngineApi;
 let server: ApiServer;
 let host: string;
 
@@ -27,7 +27,7 @@ function makeServer(hosts: readonly string[], dockerHost = engine.host): ApiServ
 }
 
 beforeEach(async () => {
-  engine = await startFakeEngine();
+  engine = await startFakeEngineApi();
   host = `unix://${engine.directory}/weft.sock`;
   server = makeServer([host]);
   await server.start();
@@ -114,7 +114,7 @@ function exchange(
 test("the Engine gets no request of a client that has disconnected", async (context) => {
   let connections = 0;
   engine.server.on("connection", () => connections++);
-  const forwarder = new Engine(engine.host, silentLogger);
+  const forwarder = new EngineProxy(engine.host, silentLogger);
   context.after(() => forwarder.close());
   const path = join(engine.directory, "front.sock");
   await using front = createHttpServer().listen(path);

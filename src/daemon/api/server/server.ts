@@ -29,7 +29,7 @@ import { logChanges } from "../changes/change-log.ts";
 import { namingChanges } from "../changes/changed-object.ts";
 import { isDiscoveryURL } from "../discovery/discovery.ts";
 import { discoveryServer } from "../discovery/discovery-server.ts";
-import { Engine } from "../engine/engine.ts";
+import { EngineProxy } from "../engine/engine-proxy.ts";
 import { checkClientVersion, EngineVersionCache } from "../engine/engine-version.ts";
 import { ImageLookups } from "../engine/image-lookups.ts";
 import { ImagePorts } from "../engine/image-ports.ts";
@@ -90,7 +90,7 @@ export interface ApiServerInit {
 export class ApiServer implements Startable {
   readonly #init: ApiServerInit;
   readonly #log: Logger;
-  readonly #engine: Engine;
+  readonly #engine: EngineProxy;
   readonly #engineVersion: EngineVersionCache;
   readonly #context: ApiContext;
   readonly #relay: TaskRelay;
@@ -109,7 +109,7 @@ export class ApiServer implements Startable {
   constructor(init: ApiServerInit) {
     this.#init = init;
     this.#log = init.log.child("api");
-    this.#engine = new Engine(init.dockerHost, this.#log, init.isEngineStopped);
+    this.#engine = new EngineProxy(init.dockerHost, this.#log, init.isEngineStopped);
     this.#engineVersion = new EngineVersionCache(this.#engine, init.clock);
     this.#context = {
       backend: init.backend,

@@ -26,7 +26,7 @@ import { isOver } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { decodeImage } from "../../../shared/docker/engine-objects.ts";
 import { isSameImage } from "../../../shared/docker/image-names.ts";
 import { isFromRegistry } from "../../../shared/protocol/image-identity.ts";
-import { jsonOf } from "../engine/engine.ts";
+import { jsonOf } from "../engine/engine-proxy.ts";
 import { type FoundImage, foundIn } from "../engine/image-lookups.ts";
 import { type ApiCall, readRequest } from "../request/call.ts";
 

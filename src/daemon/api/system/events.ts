@@ -19,7 +19,7 @@ const MAX_BACKLOG_BYTES = 1024 * 1024;
 const ENGINES_PAST_MS = 100;
 
 /** The fields that are read of the Engine's events. */
-interface EngineEvent {
+interface LocalEvent {
   readonly Actor: { readonly ID: string; readonly Attributes: Readonly<Record<string, string>> };
 }
 
@@ -122,7 +122,7 @@ function rewriterOf(
   const filters = new Filters(readFilters(query));
   return (line) => {
     if (!OF_NETWORK.test(line)) return line;
-    const event = JSON.parse(Buffer.from(line, "latin1").toString("utf8")) as EngineEvent;
+    const event = JSON.parse(Buffer.from(line, "latin1").toString("utf8")) as LocalEvent;
     const { ID, Attributes } = event.Actor;
     const { name = "", type } = Attributes;
     const isPlaceholder = type === WEFT_DRIVER;

@@ -8,7 +8,7 @@ import type { Snapshot } from "../../../manager/store/store.ts";
 import { warningText } from "../../../shared/cluster/nodes/manager-warning.ts";
 import { decodeInfo } from "../../../shared/docker/engine-objects.ts";
 import { raftWarnings } from "../cluster/swarm-warnings.ts";
-import { jsonOf } from "../engine/engine.ts";
+import { jsonOf } from "../engine/engine-proxy.ts";
 import type { NodeBackend } from "../request/backend.ts";
 import type { Answer, ApiCall } from "../request/call.ts";
 import { encodeCluster } from "../wire/cluster.ts";

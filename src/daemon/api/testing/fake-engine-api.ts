@@ -12,7 +12,7 @@ export interface SeenRequest {
   readonly body: string;
 }
 
-export interface FakeEngine {
+export interface FakeEngineApi {
   readonly host: string;
   readonly directory: string;
   readonly seen: SeenRequest[];
@@ -22,7 +22,7 @@ export interface FakeEngine {
   stop(): Promise<void>;
 }
 
-export async function startFakeEngine(): Promise<FakeEngine> {
+export async function startFakeEngineApi(): Promise<FakeEngineApi> {
   const directory = mkdtempSync(join(tmpdir(), "weft-api-"));
   const path = join(directory, "engine.sock");
   const seen: SeenRequest[] = [];

@@ -4,7 +4,7 @@ import { defined } from "../../../base/data/defined.ts";
 import { type Logger, silentLogger } from "../../../base/logger.ts";
 import { pacedClock } from "../../../base/testing/paced-clock.ts";
 import { ApiServer } from "../server/server.ts";
-import { type FakeEngine, startFakeEngine } from "./fake-engine-api.ts";
+import { type FakeEngineApi, startFakeEngineApi } from "./fake-engine-api.ts";
 import { FakeBackend } from "./fake-manager.ts";
 
 export interface LoopbackApiInit {
@@ -15,13 +15,13 @@ export interface LoopbackApiInit {
 }
 
 export class LoopbackApi implements AsyncDisposable {
-  readonly engine: FakeEngine;
+  readonly engine: FakeEngineApi;
   readonly backend: FakeBackend;
   /** The address of the API. */
   readonly host: string;
   readonly server: ApiServer;
 
-  private constructor(engine: FakeEngine, backend: FakeBackend, init: LoopbackApiInit) {
+  private constructor(engine: FakeEngineApi, backend: FakeBackend, init: LoopbackApiInit) {
     this.engine = engine;
     this.backend = backend;
     this.host = `unix://${engine.directory}/weft.sock`;
@@ -41,7 +41,7 @@ export class LoopbackApi implements AsyncDisposable {
   static async start(init: LoopbackApiInit = {}): Promise<LoopbackApi> {
     const backend = init.backend ?? new FakeBackend();
     if (init.backend === undefined) await backend.populate();
-    const api = new LoopbackApi(await startFakeEngine(), backend, init);
+    const api = new LoopbackApi(await startFakeEngineApi(), backend, init);
     await api.server.start();
     return api;
   }

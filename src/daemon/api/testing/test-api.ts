@@ -5,7 +5,7 @@ import { type IncomingMessage, request } from "node:http";
 import { afterEach, beforeEach } from "node:test";
 import type { Service } from "../../../shared/cluster/objects.ts";
 import type { ApiServer } from "../server/server.ts";
-import { type AskInit, ask, type FakeEngine } from "./fake-engine-api.ts";
+import { type AskInit, ask, type FakeEngineApi } from "./fake-engine-api.ts";
 import type { FakeBackend } from "./fake-manager.ts";
 import { LoopbackApi } from "./loopback-api.ts";
 
@@ -37,7 +37,7 @@ export class TestApi {
     await this.#running?.[Symbol.asyncDispose]();
   }
 
-  get engine(): FakeEngine {
+  get engine(): FakeEngineApi {
     return this.#now.engine;
   }
 

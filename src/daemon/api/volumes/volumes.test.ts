@@ -2,14 +2,14 @@ import assert from "node:assert/strict";
 import { afterEach, beforeEach, describe, it } from "node:test";
 import type { NodeID, SecretID } from "../../../base/ids.ts";
 import type { Volume } from "../../../shared/cluster/objects.ts";
-import { ask, type FakeEngine } from "../testing/fake-engine-api.ts";
+import { ask, type FakeEngineApi } from "../testing/fake-engine-api.ts";
 import { FakeBackend, NODE_ID } from "../testing/fake-manager.ts";
 import { LoopbackApi } from "../testing/loopback-api.ts";
 
 type Json = Readonly<Record<string, unknown>>;
 
 let api: LoopbackApi;
-let engine: FakeEngine;
+let engine: FakeEngineApi;
 let backend: FakeBackend;
 
 beforeEach(async () => {

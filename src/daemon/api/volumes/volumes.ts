@@ -16,7 +16,7 @@ import {
   type VolumeSecret,
   type VolumeSpec,
 } from "../../../shared/cluster/objects.ts";
-import { jsonOf } from "../engine/engine.ts";
+import { jsonOf } from "../engine/engine-proxy.ts";
 import {
   type Answer,
   type ApiCall,

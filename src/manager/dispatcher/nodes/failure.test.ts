@@ -95,7 +95,7 @@ for (const restarts of [false, true])
     assert.deepEqual(states(), ["unknown", "ready"]);
   });
 
-test("a node that was down for its runtime, and is gone when the manager restarts, gets a heartbeat failure", async () => {
+test("a node that was down for its Engine, and is gone when the manager restarts, gets a heartbeat failure", async () => {
   await using cluster = await LoopbackCluster.start({ cluster: FAST });
   const agent = await cluster.startAgent("n1");
   const message = () => cluster.store.view().get("node", agent.nodeID)?.status.message;

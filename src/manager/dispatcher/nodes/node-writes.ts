@@ -34,7 +34,7 @@ export interface NodeReport {
   readonly writers?: readonly VolumeWriter[];
 }
 
-/** The node is in touch. It is ready, unless its runtime is away. */
+/** The node is in touch. It is ready, unless its Engine is away. */
 export async function setNodeReachable(
   store: Store,
   nodeID: string,
@@ -53,7 +53,7 @@ export async function setNodeReachable(
   });
 }
 
-/** A reboot lasts until the runtime answers, which may be long after the daemon's start. */
+/** A reboot lasts until the Engine answers, which may be long after the daemon's start. */
 export function withDescription(node: Node, description: NodeDescription | undefined): Node {
   if (description === undefined) return node;
   const isShuttingDown =

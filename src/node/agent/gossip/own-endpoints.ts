@@ -24,7 +24,7 @@ export interface OwnEndpointFacts {
   readonly starting: ReadonlyMap<string, StartingTask>;
   /** Endpoints whose link is gone. They are in the managers' mesh, or were lately. */
   readonly gone: readonly string[];
-  /** Tasks that stopped serving although the runtime does not say so. */
+  /** Tasks that stopped serving although the Engine does not say so. */
   readonly silent: ReadonlySet<string>;
   readonly tasks: Iterable<{ readonly task: Task; readonly status: TaskStatus }>;
   /** By the clock of the statuses. */

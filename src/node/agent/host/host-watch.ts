@@ -7,7 +7,7 @@ import type { HostProblem } from "../../../shared/cluster/objects/host-problem.t
 import { servesSCTP } from "../../../shared/cluster/ports/target-ports.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import type { Runtime } from "../../runtime/runtime.ts";
+import type { Engine } from "../../engine/engine.ts";
 import type { FactsOf } from "../facts.ts";
 import { diskProblems, firewallProblems, flowProblems, forwardingProblems } from "./host-checks.ts";
 import type { HostProbes } from "./host-probes.ts";
@@ -22,7 +22,7 @@ const HIDDEN_ROUTES_MAX = 32;
 
 export interface HostWatchComponents {
   readonly facts: FactsOf<"HostWatch">;
-  readonly runtime: Pick<Runtime, "disks">;
+  readonly engine: Pick<Engine, "disks">;
   readonly probes: HostProbes;
   readonly clock: Clock;
   readonly log: Logger;
@@ -38,7 +38,7 @@ export class HostWatch {
 
   constructor(components: HostWatchComponents) {
     this.#components = components;
-    components.facts.watch(["runtime"], () => {
+    components.facts.watch(["engineContact"], () => {
       this.#hadEngineRules = false;
     });
   }
@@ -58,13 +58,13 @@ export class HostWatch {
   }
 
   async #check(): Promise<void> {
-    const { facts, runtime, probes } = this.#components;
+    const { facts, engine, probes } = this.#components;
     const hidden = this.#hiddenRoutes();
     if (!sameValue(hidden, facts.now.hiddenRoutes)) facts.set("hiddenRoutes", hidden);
     const problems = [
-      ...(await runtime.disks()).flatMap(diskProblems),
+      ...(await engine.disks()).flatMap(diskProblems),
       ...flowProblems(probes.connections()),
-      ...(facts.now.engine?.hostProblems ?? []),
+      ...(facts.now.engineDescription?.hostProblems ?? []),
       ...this.#forwardingProblems(),
       ...this.#sctpProblems(),
       ...(probes.runsProxy() ? await this.#firewallProblems() : []),
@@ -88,7 +88,7 @@ export class HostWatch {
   #forwardingProblems(): readonly HostProblem[] {
     const { facts, probes } = this.#components;
     // An Engine that starts has only a part of its rules.
-    if (facts.now.runtime.state !== "answers") return [];
+    if (facts.now.engineContact.state !== "answers") return [];
     const { drops, engineRules } = probes.forwarding();
     this.#hadEngineRules ||= engineRules === "present";
     const isLost = this.#hadEngineRules && engineRules === "none";

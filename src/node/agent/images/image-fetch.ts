@@ -1,4 +1,4 @@
-/** Gets one image from the leader and loads it into the runtime. */
+/** Gets one image from the leader and loads it into the Engine. */
 import { once } from "node:events";
 import type { ClientRequest, IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
@@ -8,7 +8,7 @@ import type { Logger } from "../../../base/logger.ts";
 import { request as httpRequest } from "../../../base/net/node-http.ts";
 import type { ImageCopy, PinnedImage } from "../../../shared/cluster/objects.ts";
 import { BUSY_STATUS, SILENT_MS_MAX, sizeIn } from "../../../shared/protocol/image-transfer.ts";
-import type { ImageStore } from "../../runtime/image-store.ts";
+import type { ImageStore } from "../../engine/image-store.ts";
 
 /** After so many failed transfers the image counts as unavailable. The pauses between them add up to 13 s. */
 const ATTEMPTS_MAX = 7;

@@ -9,7 +9,7 @@ import type {
   ImageReport,
   KeptImage,
 } from "../../../shared/protocol/image-transfer.ts";
-import type { ImageStore } from "../../runtime/image-store.ts";
+import type { ImageStore } from "../../engine/image-store.ts";
 import { ArchiveWrites } from "./archive-writes.ts";
 import type { ImageArchives } from "./image-archives.ts";
 
@@ -23,7 +23,7 @@ export interface KeptImagesComponents {
   readonly archives: ImageArchives;
   readonly clock: Clock;
   readonly log: Logger;
-  /** Brings the image into the runtime. */
+  /** Brings the image into the Engine. */
   readonly fetch: (image: PinnedImage, signal: AbortSignal) => Promise<unknown>;
 }
 
@@ -40,7 +40,7 @@ export class KeptImages {
   readonly #writes: ArchiveWrites;
   /** The leader's last list. Nothing is removed before the first one. */
   #wanted: Wanted | undefined;
-  /** Ends the reading of the runtime's events. */
+  /** Ends the reading of the Engine's events. */
   #watching: AbortController | undefined;
   /** The leader's requests for archives are served one at a time. */
   #archiving: { readonly imageID: string; readonly abort: AbortController } | undefined;
@@ -74,7 +74,7 @@ export class KeptImages {
     this.markDirty();
   }
 
-  /** The image's archive, which is written first if only the runtime has the image. */
+  /** The image's archive, which is written first if only the Engine has the image. */
   read(imageID: string): Promise<ImageArchive | undefined> {
     return this.#writes.read(imageID);
   }
@@ -119,7 +119,7 @@ export class KeptImages {
     await Promise.all(surplus.map((id) => store.release(id)));
   }
 
-  /** The archive comes from the node's own runtime, which has checked a fetched image. */
+  /** The archive comes from the node's own Engine, which has checked a fetched image. */
   async #archive(image: PinnedImage, failed: Set<string>): Promise<void> {
     const { store, log, fetch } = this.#components;
     const [imageID, abort] = [image.id, new AbortController()];
@@ -141,7 +141,7 @@ export class KeptImages {
     }
   }
 
-  /** After a restart of the runtime, the leader's next list begins another watch. */
+  /** After a restart of the Engine, the leader's next list begins another watch. */
   async #watch(): Promise<void> {
     const { store, log } = this.#components;
     const watching = new AbortController();

@@ -61,7 +61,7 @@ export class NodeImages implements ImageHandler, ImageSource {
     return (await this.#components.store.named(name)) !== undefined;
   }
 
-  /** Resolves with the runtime's name for the image: `name` if that is the same image, and otherwise an ID. */
+  /** Resolves with the Engine's name for the image: `name` if that is the same image, and otherwise an ID. */
   async provide(name: string, image: PinnedImage, init: ImageFetchInit): Promise<string> {
     const { store } = this.#components;
     const own = await store.named(name);
@@ -110,7 +110,7 @@ export class NodeImages implements ImageHandler, ImageSource {
     }
   }
 
-  /** Resolves with the runtime's ID of the image. Callers at the same time share one transfer. */
+  /** Resolves with the Engine's ID of the image. Callers at the same time share one transfer. */
   async #fetch(image: PinnedImage, init: ImageFetchInit): Promise<string> {
     init.signal.throwIfAborted();
     const fetch = this.#fetches.get(image.id) ?? this.#begin(image);

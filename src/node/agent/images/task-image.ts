@@ -4,11 +4,11 @@ import type { Logger } from "../../../base/logger.ts";
 import { architectureOf } from "../../../shared/cluster/nodes/architecture.ts";
 import type { ImageCopy, PinnedImage } from "../../../shared/cluster/objects.ts";
 import type { TaskAssignment } from "../../../shared/protocol/assignment.ts";
-import type { Runtime } from "../../runtime/runtime.ts";
+import type { Engine } from "../../engine/engine.ts";
 import type { NodeImages } from "./node-images.ts";
 
 export interface TaskImageComponents {
-  readonly runtime: Pick<Runtime, "ensureImage">;
+  readonly engine: Pick<Engine, "ensureImage">;
   readonly images: Pick<NodeImages, "provide" | "has">;
   readonly log: Logger;
 }
@@ -94,10 +94,10 @@ export class TaskImage {
     signal: AbortSignal,
     hasSubstitute: boolean,
   ): Promise<void> {
-    const { log, runtime } = this.#components;
+    const { log, engine } = this.#components;
     const { image } = task.spec.containerSpec;
     let pull: "pulled" | "failed" = "pulled";
-    await runtime.ensureImage(image, {
+    await engine.ensureImage(image, {
       signal,
       onProgress: (text) => log.debug("pulling", { image, text }),
       registryAuth,

@@ -137,8 +137,8 @@ export class MeshApplier {
       this.#hasHadSession = true;
       this.markDirty();
     });
-    facts.watch(["runtime"], () => {
-      if (facts.now.runtime.state === "answers") void this.#audit();
+    facts.watch(["engineContact"], () => {
+      if (facts.now.engineContact.state === "answers") void this.#audit();
     });
   }
 

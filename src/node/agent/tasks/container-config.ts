@@ -16,7 +16,7 @@ import { stopGraceMsOf } from "../../../shared/cluster/tasks/stop-times.ts";
 import { taskName } from "../../../shared/cluster/tasks/task-names.ts";
 import { expandTemplates, type TemplateNode } from "../../../shared/cluster/tasks/template.ts";
 import { ALIASES_OPTION, INTERFACE_OPTION } from "../../../shared/plugins/network-plugin.ts";
-import type { ContainerConfig, ContainerNetwork } from "../../runtime/runtime.ts";
+import type { ContainerConfig, ContainerNetwork } from "../../engine/engine.ts";
 
 /** The task's address in the ingress network, without prefix length. Undefined if it publishes no port. */
 export function taskAddress(task: Task): string | undefined {

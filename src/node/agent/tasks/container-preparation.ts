@@ -5,8 +5,8 @@ import type { Mount, StartStep, Task } from "../../../shared/cluster/objects.ts"
 import type { TemplateNode } from "../../../shared/cluster/tasks/template.ts";
 import type { TaskAssignment } from "../../../shared/protocol/assignment.ts";
 import { hostHasIPv6 } from "../../datapath/index.ts";
-import type { ContainerConfig, Runtime } from "../../runtime/runtime.ts";
-import { runtimeNetworkOf } from "../engine-networks.ts";
+import type { ContainerConfig, Engine } from "../../engine/engine.ts";
+import { placeholderNetworkOf } from "../engine-networks.ts";
 import type { FactReader } from "../facts.ts";
 import { TaskImage, type TaskImageComponents, type TaskImageEvents } from "../images/task-image.ts";
 import type { NodeVolumes } from "../node-volumes.ts";
@@ -17,7 +17,7 @@ import { requireSoleWriter } from "./volume-checks.ts";
 export interface ContainerPreparationComponents extends TaskImageComponents {
   readonly facts: FactReader;
   readonly nodeID: string;
-  readonly runtime: Runtime;
+  readonly engine: Engine;
   readonly files: TaskFiles;
   readonly volumes: Pick<NodeVolumes, "provide">;
 }
@@ -70,15 +70,15 @@ export class ContainerPreparation {
   }
 
   async #provideNetworks(task: Task): Promise<void> {
-    const { facts, runtime } = this.#components;
+    const { facts, engine } = this.#components;
     for (const { network } of task.networksAttachments) {
       const { mesh, ipv6 = hostHasIPv6() } = facts.now;
-      const known = runtimeNetworkOf(mesh, network, ipv6);
+      const known = placeholderNetworkOf(mesh, network, ipv6);
       if (known === undefined) {
         throw new UnavailableError(`network ${network.name} is not known here yet`);
       }
-      await runtime.ensureNetwork(known);
+      await engine.ensureNetwork(known);
     }
-    for (const network of task.localNetworks ?? []) await runtime.ensureLocalNetwork(network);
+    for (const network of task.localNetworks ?? []) await engine.ensureLocalNetwork(network);
   }
 }

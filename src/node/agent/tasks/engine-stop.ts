@@ -3,13 +3,13 @@
  * asked for. It would still start containers then, and the next Engine would end them again.
  */
 import { type Clock, delay } from "../../../base/clock.ts";
-import type { Runtime } from "../../runtime/runtime.ts";
+import type { Engine } from "../../engine/engine.ts";
 import { Backoff } from "../backoff.ts";
 import type { FactWriter } from "../facts.ts";
 
 export interface EngineStopComponents {
   readonly facts: FactWriter<"isEngineStopping">;
-  readonly runtime: Pick<Runtime, "acceptsClients">;
+  readonly engine: Pick<Engine, "acceptsClients">;
   readonly clock: Clock;
 }
 
@@ -49,8 +49,8 @@ export class EngineStop {
   }
 
   #ask(): Promise<void> {
-    const { facts, runtime } = this.#components;
-    return (this.#asking ??= runtime.acceptsClients().then((accepts) => {
+    const { facts, engine } = this.#components;
+    return (this.#asking ??= engine.acceptsClients().then((accepts) => {
       this.#asking = undefined;
       if (!this.#signal.aborted) facts.set("isEngineStopping", !accepts);
     }));

@@ -1,7 +1,7 @@
 /** Finds the containers that were ended from outside while no daemon watched, as by a user, a shutdown or a power failure. */
 import type { Logger } from "../../../base/logger.ts";
+import type { ContainerState } from "../../engine/engine.ts";
 import type { KeeperClient, TaskSignal } from "../../keeper/protocol.ts";
-import type { ContainerState } from "../../runtime/runtime.ts";
 import { isStopSignal } from "./processes.ts";
 import type { StopCause } from "./step.ts";
 
@@ -23,7 +23,7 @@ export class Interruptions {
     this.#components = components;
   }
 
-  /** Call it with each list of the runtime, before any task acts on it. Tasks do not depend on the keeper's answer. */
+  /** Call it with each list of the Engine, before any task acts on it. Tasks do not depend on the keeper's answer. */
   async update(containers: readonly ContainerState[]): Promise<void> {
     const { keeper, log } = this.#components;
     this.#endedBefore ??= new Set(

@@ -5,7 +5,7 @@
 import { failHard } from "../../../base/assert.ts";
 import { type Clock, delay } from "../../../base/clock.ts";
 import type { PortConfig, Task, TaskStatus } from "../../../shared/cluster/objects.ts";
-import type { ContainerState } from "../../runtime/runtime.ts";
+import type { ContainerState } from "../../engine/engine.ts";
 import { taskAddress6 } from "./container-config.ts";
 import { relayed, servedKey, servingIPv6 } from "./task-status.ts";
 import type { TrafficWatch } from "./traffic-watch.ts";

@@ -61,7 +61,7 @@ it("a task that ended by itself is reported as such, although its link disappear
   await withNode(async (node) => {
     node.datapath.lose([addressOf("t1")]);
     await look(node);
-    node.runtime.exit("t1", 0);
+    node.engine.exit("t1", 0);
     await look(node);
     assert.equal(node.reporter.statesOf("t1").at(-1), "complete");
   });
@@ -82,7 +82,7 @@ it("a task that ended by itself is reported as such, however long after its disc
     node.haveProcessesEnded = true;
     node.keeper.leave(addressOf("t1"));
     await node.wait();
-    node.runtime.exit("t1", 0);
+    node.engine.exit("t1", 0);
     await node.settle();
     assert.equal(node.reporter.statesOf("t1").at(-1), "complete");
   });

@@ -3,7 +3,7 @@
 import { failHard } from "../../../base/assert.ts";
 import type { Task, TaskStatus } from "../../../shared/cluster/objects.ts";
 import { targetPortsOf } from "../../../shared/cluster/ports/target-ports.ts";
-import type { ContainerState } from "../../runtime/runtime.ts";
+import type { ContainerState } from "../../engine/engine.ts";
 import { hostPortsOf, isOnOverlay } from "./container-config.ts";
 import type { TrafficWatch } from "./traffic-watch.ts";
 

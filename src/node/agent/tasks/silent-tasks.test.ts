@@ -3,14 +3,14 @@ import { it } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
 import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import type { TaskStatus } from "../../../shared/cluster/objects.ts";
-import { FakeRuntime } from "../../runtime/testing/fake-runtime.ts";
+import { FakeEngine } from "../../engine/testing/fake-engine.ts";
 import { FactTable } from "../facts.ts";
 import { makeTask } from "../testing/fakes.ts";
 import { SilentTasks } from "./silent-tasks.ts";
 
 it("finds a task that stopped serving as quickly on a busy host", async () => {
   const { clock, facts, silent, served, look } = checked();
-  facts.set("runtime", { state: "silent" });
+  facts.set("engineContact", { state: "silent" });
   await turn();
   look.tookMs = 200;
   clock.advance(100);
@@ -25,8 +25,8 @@ it("finds a task that stopped serving as quickly on a busy host", async () => {
 it("keeps a task without a listener while an Engine with live-restore is away", async () => {
   const { facts, silent, served } = checked();
   served.clear();
-  facts.set("engine", { ...(await new FakeRuntime().describe()), keepsContainers: true });
-  facts.set("runtime", { state: "silent" });
+  facts.set("engineDescription", { ...(await new FakeEngine().describe()), keepsContainers: true });
+  facts.set("engineContact", { state: "silent" });
   await turn();
   assert.deepEqual([...facts.now.silent], []);
   await silent.stop();
@@ -34,10 +34,10 @@ it("keeps a task without a listener while an Engine with live-restore is away", 
 
 it("marks serving tasks as silent for good when their host shuts down", async () => {
   const { clock, facts, silent } = checked();
-  facts.set("runtime", { state: "silent" });
+  facts.set("engineContact", { state: "silent" });
   silent.giveUp(() => true);
   await turn();
-  facts.set("runtime", { state: "answers" });
+  facts.set("engineContact", { state: "answers" });
   await turn();
   assert.deepEqual([...facts.now.silent], ["t1"]);
   assert.deepEqual(clock.pending(), []);

@@ -1,5 +1,5 @@
 /**
- * Finds tasks that have stopped serving while the runtime cannot report it. An Engine that is shutting down answers no request
+ * Finds tasks that have stopped serving while the Engine cannot report it. An Engine that is shutting down answers no request
  * and then ends its containers. A container that is stopped by hand closes its port at once, but may take long over its last
  * clients. In both cases new connections would be refused, so these tasks leave the mesh as soon as their sockets are gone.
  */
@@ -32,8 +32,8 @@ export interface SilentTasksComponents {
 export class SilentTasks {
   readonly #components: SilentTasksComponents;
   #timer: Timer | undefined;
-  /** The runtime does not answer, so all tasks are checked. */
-  #isRuntimeSilent = false;
+  /** The Engine does not answer, so all tasks are checked. */
+  #isEngineSilent = false;
   /** Tasks whose container got a signal, with the time until which they are checked. */
   readonly #signalled = new Map<string, number>();
   /** The last signal of each task. */
@@ -46,7 +46,7 @@ export class SilentTasks {
   constructor(components: SilentTasksComponents) {
     this.#components = components;
     components.facts.watch(["tasks"], () => this.#onTasks());
-    components.facts.watch(["runtime"], () => this.#onRuntime());
+    components.facts.watch(["engineContact"], () => this.#onEngineContact());
   }
 
   /** Marks running tasks as silent for good, although they serve: their host shuts down. */
@@ -64,10 +64,10 @@ export class SilentTasks {
     this.#timer?.cancel();
   }
 
-  #onRuntime(): void {
-    const isSilent = this.#components.facts.now.runtime.state === "silent";
-    const hasChanged = isSilent !== this.#isRuntimeSilent;
-    this.#isRuntimeSilent = isSilent;
+  #onEngineContact(): void {
+    const isSilent = this.#components.facts.now.engineContact.state === "silent";
+    const hasChanged = isSilent !== this.#isEngineSilent;
+    this.#isEngineSilent = isSilent;
     if (hasChanged) this.#begin();
   }
 
@@ -106,12 +106,13 @@ export class SilentTasks {
       const pid = local.status.containerStatus?.pid;
       if (pid === undefined || !isServing(local)) continue;
       running.add(id);
-      if (!this.#isRuntimeSilent && !this.#signalled.has(id)) continue;
+      if (!this.#isEngineSilent && !this.#signalled.has(id)) continue;
       checked += 1;
       // One listening socket is enough: a task need not serve every port that its service publishes.
       const served = (await processes.sockets(pid).catch(() => undefined))?.served;
       // With live-restore nothing stops the task, so it may be one that has never listened.
-      const mayBeStopping = facts.now.engine?.keepsContainers !== true || this.#signalled.has(id);
+      const mayBeStopping =
+        facts.now.engineDescription?.keepsContainers !== true || this.#signalled.has(id);
       if (served === undefined || (served.size === 0 && mayBeStopping)) silent.add(id);
     }
     this.#isChecking = false;
@@ -120,10 +121,10 @@ export class SilentTasks {
       const isOver = !silent.has(taskID) && startedAt >= until;
       if (isOver || !running.has(taskID)) this.#signalled.delete(taskID);
     }
-    // The runtime may answer again since the check began.
-    const isStillChecked = (id: string) => this.#isRuntimeSilent || this.#signalled.has(id);
+    // The Engine may answer again since the check began.
+    const isStillChecked = (id: string) => this.#isEngineSilent || this.#signalled.has(id);
     this.#set(new Set([...silent].filter(isStillChecked)));
-    if (!this.#isRuntimeSilent && this.#signalled.size === 0) {
+    if (!this.#isEngineSilent && this.#signalled.size === 0) {
       this.#taskMs = Number.POSITIVE_INFINITY;
       return;
     }

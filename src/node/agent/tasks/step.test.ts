@@ -8,7 +8,7 @@ import {
   type TaskState,
 } from "../../../shared/cluster/objects.ts";
 import { mustStop } from "../../../shared/protocol/assignment.ts";
-import type { ContainerState } from "../../runtime/runtime.ts";
+import type { ContainerState } from "../../engine/engine.ts";
 import { DESTROYED, nextStep, type TaskStep, type TaskView, UNHEALTHY } from "./step.ts";
 
 const created = { containerID: "c", taskID: "t", phase: "created", health: "none" } as const;

@@ -5,7 +5,7 @@
  */
 import { isTaskStateAtLeast, isTerminal, type TaskState } from "../../../shared/cluster/objects.ts";
 import { mustStop } from "../../../shared/protocol/assignment.ts";
-import type { ContainerState } from "../../runtime/runtime.ts";
+import type { ContainerState } from "../../engine/engine.ts";
 
 export const UNHEALTHY = "dockerexec: unhealthy container";
 /** For a running task without its network. It cannot get another one. */
@@ -16,7 +16,7 @@ export const STOPPED =
   "task: interrupted by a restart of its container, its Docker Engine or its host";
 export const DESTROYED = "dockerexec: container destroyed";
 
-/** Precedes the runtime's error. */
+/** Precedes the Engine's error. */
 export const START_FAILED = "starting container failed: ";
 
 export type StopCause =

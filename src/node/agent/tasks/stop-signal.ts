@@ -37,7 +37,7 @@ export class StopSignal {
   async judge(): Promise<void> {
     const { facts, engineStop } = this.#components;
     if (this.#state !== "open") return;
-    if (facts.now.runtime.state !== "answers") this.#state = "interruption";
+    if (facts.now.engineContact.state !== "answers") this.#state = "interruption";
     else if (!(await engineStop.isStopping()) && this.#state === "open") this.#state = "command";
   }
 }

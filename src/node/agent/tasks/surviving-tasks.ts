@@ -24,10 +24,10 @@ export class SurvivingTasks {
   #timer: Timer | undefined;
   #isStopped = false;
 
-  /** Create it before the describer, which must report these tasks together with the runtime's problem. */
+  /** Create it before the describer, which must report these tasks together with the Engine's problem. */
   constructor(components: SurvivingTasksComponents) {
     this.#components = components;
-    components.facts.watch(["runtime"], () => this.#check());
+    components.facts.watch(["engineContact"], () => this.#check());
   }
 
   stop(): void {
@@ -35,13 +35,13 @@ export class SurvivingTasks {
     this.#timer?.cancel();
   }
 
-  /** The last list stays when the runtime answers again: managers need it until the node has described itself. */
+  /** The last list stays when the Engine answers again: managers need it until the node has described itself. */
   #check(): void {
     const { facts, clock } = this.#components;
-    const { runtime, engine, assigned, surviving } = facts.now;
+    const { engineContact, engineDescription, assigned, surviving } = facts.now;
     this.#timer?.cancel();
-    if (runtime.problem === undefined || this.#isStopped) return;
-    if (engine?.keepsContainers !== true) return facts.set("surviving", undefined);
+    if (engineContact.problem === undefined || this.#isStopped) return;
+    if (engineDescription?.keepsContainers !== true) return facts.set("surviving", undefined);
     const tasks = assigned.tasks.filter(({ task }) => this.#survives(task));
     const taskIDs = tasks.slice(0, TASKS_MAX).map(({ task }) => task.id);
     if (!isDeepStrictEqual(taskIDs, surviving)) facts.set("surviving", taskIDs);

@@ -53,7 +53,7 @@ test("a task reads its secrets and configs where it asked for them, with their m
   await node.assign(
     reading([secret("s1", "key", 0o400), secret("s1", "/etc/other")], [config("c1", "app.conf")]),
   );
-  const mounts = node.runtime.containerOf("t1")?.config.mounts ?? [];
+  const mounts = node.engine.containerOf("t1")?.config.mounts ?? [];
   assert.deepEqual(
     mounts.map(({ type, target, readOnly }) => [type, target, readOnly]),
     [
@@ -73,14 +73,14 @@ test("a task reads its secrets and configs where it asked for them, with their m
 test("with remapped users, owners count from the host's IDs of the container's root", async () => {
   // Only root may give a file to another user.
   const isRoot = me.uid === "0";
-  node.runtime.root = isRoot ? { uid: 300_000, gid: 400_000 } : { uid: +me.uid, gid: +me.gid };
+  node.engine.root = isRoot ? { uid: 300_000, gid: 400_000 } : { uid: +me.uid, gid: +me.gid };
   const [uid, gid] = isRoot ? [33, 44] : [0, 0];
   node.secrets.set("s1", Buffer.from("hush"));
   const file = { name: "key", uid: `${uid}`, gid: `${gid}`, mode: 0o400 };
   await node.assign(reading([{ ...secret("s1", "key"), file }]));
-  const [mount] = node.runtime.containerOf("t1")?.config.mounts ?? [];
+  const [mount] = node.engine.containerOf("t1")?.config.mounts ?? [];
   const found = statSync(mount?.source ?? "");
-  const { root } = node.runtime;
+  const { root } = node.engine;
   assert.deepEqual([found.uid, found.gid], [root.uid + uid, root.gid + gid]);
   assert.equal(mount?.isOwnFile, true);
 });
@@ -95,7 +95,7 @@ test("a template is filled in for the task that reads it, with what it has: its 
   const env = ["GREETING=on {{.Node.ID}}"];
   const containerSpec = { ...task.spec.containerSpec, env };
   await node.assign({ ...task, spec: { ...task.spec, containerSpec } });
-  const [, conf = "", page = ""] = (node.runtime.containerOf("t1")?.config.mounts ?? []).map(
+  const [, conf = "", page = ""] = (node.engine.containerOf("t1")?.config.mounts ?? []).map(
     ({ source = "" }) => source,
   );
   assert.equal(readFileSync(conf, "utf8"), "{{ open }}");
@@ -133,7 +133,7 @@ test("a secret in any other error is masked, and the error's own words stay", as
   node.secrets.set("s3", Buffer.from("# for the container\nkey=hush-0123456789-hush\n"));
   const text = 'no container for "hush-hush" and hush-0123456789-hush';
   const errors = [new UnavailableError(text), new SystemError(text)];
-  t.mock.method(node.runtime, "create", () => Promise.reject(errors.shift()));
+  t.mock.method(node.engine, "create", () => Promise.reject(errors.shift()));
   await node.assign(reading([secret("s1", "key")]));
   await node.wait();
   assert.equal(node.reporter.lines.at(-1), 't1 rejected: no container for "***" and ***');
@@ -178,7 +178,7 @@ test("files outlive the daemon, and go with the task", async () => {
 test("a container that fails leaves no secret behind", async () => {
   node.secrets.set("s1", Buffer.from("hush"));
   await node.assign(reading([secret("s1", "key")]));
-  node.runtime.exit("t1", 1);
+  node.engine.exit("t1", 1);
   await node.settle();
   assert.equal(node.reporter.statesOf("t1").at(-1), "failed");
   assert.deepEqual(filesOf(), []);
@@ -188,7 +188,7 @@ test("files of an earlier daemon are removed once managers have sent this node's
   node.secrets.set("s1", Buffer.from("hush"));
   await node.assign(reading([secret("s1", "key")]));
   await node.agent.stop();
-  node.runtime.containers.clear();
+  node.engine.containers.clear();
   rmSync(join(directory, "agent"), { recursive: true });
   await node.restart();
   assert.deepEqual(filesOf(), ["t1"], "no manager has removed it yet");
@@ -202,7 +202,7 @@ test("a task that comes while the files of others are swept keeps its own", asyn
     directory: own,
     log: silentLogger,
     ensureInMemory: async () => {},
-    runtime: node.runtime,
+    engine: node.engine,
   });
   files.setPayloads({
     ...NO_PAYLOADS,

@@ -12,7 +12,7 @@ import type { FileTarget, Task } from "../../../shared/cluster/objects.ts";
 import { expandPayload, type ReadPayload } from "../../../shared/cluster/tasks/payload-template.ts";
 import type { TemplateNode } from "../../../shared/cluster/tasks/template.ts";
 import type { Payloads } from "../../../shared/protocol/assignment.ts";
-import type { ContainerMount, FileOwner, Runtime } from "../../runtime/runtime.ts";
+import type { ContainerMount, Engine, FileOwner } from "../../engine/engine.ts";
 
 /** Readable by root only, on a file system in memory. */
 export const SECRETS_DIRECTORY = "/run/weft/secrets";
@@ -25,7 +25,7 @@ const UNFINISHED = ".next";
 export interface TaskFilesInit {
   readonly directory: string;
   readonly log: Logger;
-  readonly runtime: Pick<Runtime, "containerRoot">;
+  readonly engine: Pick<Engine, "containerRoot">;
   /** Makes sure that the directory is in memory; mounts a tmpfs if necessary when absent. */
   readonly ensureInMemory?: ((directory: string) => Promise<void>) | undefined;
 }
@@ -49,14 +49,14 @@ export class TaskFiles {
   readonly #directory: string;
   readonly #ensureInMemory: (directory: string) => Promise<void>;
   readonly #log: Logger;
-  readonly #runtime: TaskFilesInit["runtime"];
+  readonly #engine: TaskFilesInit["engine"];
   readonly #removals = new Serial();
   #payloads: Payloads | undefined;
 
   constructor(init: TaskFilesInit) {
     this.#directory = init.directory;
     this.#log = init.log;
-    this.#runtime = init.runtime;
+    this.#engine = init.engine;
     this.#ensureInMemory = init.ensureInMemory ?? ensureInMemory;
   }
 
@@ -126,7 +126,7 @@ export class TaskFiles {
 
   async #write(directory: string, files: readonly TaskFile[], reader: Reader): Promise<void> {
     const contents = files.map((file) => this.#textOf(file, files, reader));
-    const root = await this.#runtime.containerRoot();
+    const root = await this.#engine.containerRoot();
     await mkdir(this.#directory, { recursive: true, mode: DIRECTORY_MODE });
     await this.#ensureInMemory(this.#directory);
     const unfinished = `${directory}${UNFINISHED}`;

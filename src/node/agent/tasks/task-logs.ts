@@ -3,7 +3,7 @@
 import { present } from "../../../base/data/defined.ts";
 import { messageOf, NotFoundError } from "../../../base/errors.ts";
 import type { LogSubscription, TaskLogMessage } from "../../../shared/protocol/assignment.ts";
-import type { LogFrame, Runtime } from "../../runtime/runtime.ts";
+import type { Engine, LogFrame } from "../../engine/engine.ts";
 import { merge } from "./merge.ts";
 import type { TaskMachine } from "./task-machine.ts";
 import type { Worker } from "./worker.ts";
@@ -15,7 +15,7 @@ const EPOCH = "1970-01-01T00:00:00.000000000Z";
 
 export interface TaskLogsComponents {
   readonly nodeID: string;
-  readonly runtime: Runtime;
+  readonly engine: Engine;
   readonly worker: Pick<Worker, "machineOf" | "untilMachine">;
 }
 
@@ -65,7 +65,7 @@ export class TaskLogs {
     if (containerID === undefined || signal.aborted) return;
     const { id: _id, taskIDs: _taskIDs, ...options } = subscription;
     const all = { ...options, timestamps: true, details: true };
-    yield* this.#components.runtime.logs(containerID, all, signal);
+    yield* this.#components.engine.logs(containerID, all, signal);
   }
 }
 

@@ -18,8 +18,8 @@ import {
 } from "../../../shared/cluster/objects.ts";
 import { logFieldsOf } from "../../../shared/cluster/tasks/task-names.ts";
 import type { TaskAssignment } from "../../../shared/protocol/assignment.ts";
+import type { ContainerState, Engine } from "../../engine/engine.ts";
 import type { KeeperClient } from "../../keeper/protocol.ts";
-import type { ContainerState, Runtime } from "../../runtime/runtime.ts";
 import { Backoff } from "../backoff.ts";
 import type { LocalTask, Readiness } from "../facts.ts";
 import { goneEndpoints } from "../mesh/datapath-view.ts";
@@ -94,7 +94,7 @@ type Waits = Pick<TaskView, "serving" | "hiding" | "drained">;
 
 export class TaskMachine {
   readonly #components: TaskMachineComponents;
-  readonly #runtime: Runtime;
+  readonly #engine: Engine;
   readonly #clock: Clock;
   readonly #log: Logger;
   readonly #loop: Reconciler;
@@ -141,10 +141,10 @@ export class TaskMachine {
     container: ContainerState | undefined,
   ) {
     const { id, status } = assignment.task;
-    const { runtime, clock, log, facts, meters } = components;
+    const { engine, clock, log, facts, meters } = components;
     const { statuses, drainingSince } = facts.now.last;
     this.#components = components;
-    this.#runtime = runtime;
+    this.#engine = engine;
     this.#clock = clock;
     this.#log = log;
     this.#wanted = stateOf(assignment);
@@ -235,7 +235,7 @@ export class TaskMachine {
 
   /**
    * Checks whether the task has what it waits for, such as a route. Does not inspect the container: with a hundred
-   * starting tasks, each change of the mesh would cause a hundred requests to the runtime.
+   * starting tasks, each change of the mesh would cause a hundred requests to the Engine.
    */
   reconsider(): void {
     this.#loop.markDirty();
@@ -285,11 +285,14 @@ export class TaskMachine {
 
   /** An Engine that was killed sends no events, and stops its containers when it starts again. */
   #isEnding(): boolean {
-    const { isEngineStopping, runtime, silent, engine } = this.#components.facts.now;
+    const { isEngineStopping, engineContact, silent, engineDescription } =
+      this.#components.facts.now;
     const cause = this.#stopCause ?? this.#stopSignal.cause;
     if (this.#isHostStopping || (isEngineStopping && cause === "interruption")) return true;
     return (
-      runtime.state === "silent" && engine?.keepsContainers !== true && silent.has(this.task.id)
+      engineContact.state === "silent" &&
+      engineDescription?.keepsContainers !== true &&
+      silent.has(this.task.id)
     );
   }
 
@@ -306,12 +309,12 @@ export class TaskMachine {
       await this.#stopping.useGrace(pid);
     if (this.#containerID === undefined || this.#status.state !== "running") return;
     this.#stopCause ??= "interruption";
-    await this.#runtime.stop(this.#containerID, { graceMs: this.#stopping.graceMs });
+    await this.#engine.stop(this.#containerID, { graceMs: this.#stopping.graceMs });
     this.markDirty();
     await this.#loop.idle();
   }
 
-  /** The container in the runtime's list. It is inspected only if it has changed. */
+  /** The container in the Engine's list. It is inspected only if it has changed. */
   observe(container: ContainerState | undefined): void {
     this.#containerID ??= container?.containerID;
     if (container?.phase === "running") this.#memory.noteAlive();
@@ -492,20 +495,20 @@ export class TaskMachine {
     const config = await this.#preparation.prepare(this.#wanted.assignment, signal);
     signal.throwIfAborted();
     this.#wait.begin("container");
-    const outdatedVolume = await outdatedVolumeOf(this.#runtime, config.mounts);
+    const outdatedVolume = await outdatedVolumeOf(this.#engine, config.mounts);
     if (outdatedVolume !== this.#status.findings?.outdatedVolume)
       this.#setFindings({ outdatedVolume });
     // The volume may have vanished during the pull.
-    await requireVolumes(this.#runtime, this.task);
+    await requireVolumes(this.#engine, this.task);
     // A container whose network was pruned is removed only now: a starting task without a container counts as failed.
     await this.#remove();
-    this.#containerID = await this.#runtime.create(config);
+    this.#containerID = await this.#engine.create(config);
   }
 
   async #requireVolumes(): Promise<void> {
     if (this.task.requiredVolumes === undefined) return;
     this.#wait.begin("container");
-    await requireVolumes(this.#runtime, this.task);
+    await requireVolumes(this.#engine, this.task);
   }
 
   async #start(): Promise<void> {
@@ -528,7 +531,7 @@ export class TaskMachine {
     this.#listeners.noteStart();
     this.#wait.begin("start");
     try {
-      await this.#runtime.start(containerID);
+      await this.#engine.start(containerID);
     } catch (error) {
       if (isTemporary(error)) throw error;
       // The task got its order to stop meanwhile, so the failure does not matter.
@@ -549,11 +552,11 @@ export class TaskMachine {
     await this.#announceStop();
     this.#stopCause ??= "interruption";
     const { graceMs } = this.#stopping;
-    const stopped = this.#runtime.stop(containerID, { graceMs });
+    const stopped = this.#engine.stop(containerID, { graceMs });
     // A program that has just started may not handle its signal yet. It would run until it is killed.
     for (let ms = SIGNAL_AGAIN_MS; this.#stopCause === "restart" && ms < graceMs; ms *= 2) {
       if (await within(this.#clock, ms, stopped)) break;
-      void this.#runtime.stop(containerID, { graceMs }).catch(() => {});
+      void this.#engine.stop(containerID, { graceMs }).catch(() => {});
     }
     await stopped;
     if ((await this.#inspect())?.phase === "running") {
@@ -574,14 +577,14 @@ export class TaskMachine {
   }
 
   async #remove(): Promise<void> {
-    if (this.#containerID !== undefined) await this.#runtime.remove(this.#containerID);
+    if (this.#containerID !== undefined) await this.#engine.remove(this.#containerID);
     this.#containerID = undefined;
   }
 
   async #inspect(): Promise<ContainerState | undefined> {
     const id = this.#containerID;
     this.#mustInspect = false;
-    this.#seen = id === undefined ? undefined : await this.#runtime.inspect(id);
+    this.#seen = id === undefined ? undefined : await this.#engine.inspect(id);
     if (this.#seen?.phase === "exited") await this.#stopSignal.judge();
     if (this.#seen?.phase === "running" && !this.#isEnding()) this.#setInterrupted(false);
     const imageVolume = unmountedAmong(

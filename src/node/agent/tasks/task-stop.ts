@@ -6,7 +6,7 @@ import { isTerminal, type TaskStatus } from "../../../shared/cluster/objects.ts"
 import { targetPortsOf } from "../../../shared/cluster/ports/target-ports.ts";
 import { targetsIn } from "../../../shared/cluster/routes/route-targets.ts";
 import { idleRuleOf, stopGraceMsOf } from "../../../shared/cluster/tasks/stop-times.ts";
-import type { ContainerState } from "../../runtime/runtime.ts";
+import type { ContainerState } from "../../engine/engine.ts";
 import type { TaskProcessReader } from "./processes.ts";
 import type { TaskView } from "./step.ts";
 import {
@@ -151,7 +151,7 @@ export class TaskStop {
     }
   }
 
-  /** Undefined if the kernel does not show it, or if the process has ended before the runtime reports that. */
+  /** Undefined if the kernel does not show it, or if the process has ended before the Engine reports that. */
   async #handlesSignal(pid: number): Promise<boolean | undefined> {
     const { processes } = this.#components;
     const { stopSignal, containerID = "" } = this.#container ?? {};

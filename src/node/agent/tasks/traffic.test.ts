@@ -164,14 +164,14 @@ describe("a task that publishes a port", () => {
     await node.assign(publishing("tcp"));
     const stateInMesh = () => node.datapath.last?.services[0]?.endpoints[0]?.state;
     assert.equal(stateInMesh(), "live");
-    node.runtime.setAvailable(false);
+    node.engine.setAvailable(false);
     await node.settle();
     assert.equal(stateInMesh(), "live", "its container may well outlive the Engine");
     node.sockets = sockets([]);
     await pass(100);
     assert.equal(stateInMesh(), "draining");
     node.sockets = sockets(["tcp/80"]);
-    node.runtime.setAvailable(true);
+    node.engine.setAvailable(true);
     await node.wait();
     assert.equal(stateInMesh(), "live");
   });
@@ -181,7 +181,7 @@ describe("a task that publishes a port", () => {
     node.agent.onMesh(makeMesh(2, [8080], ["t1"]));
     await node.assign(publishing("tcp"));
     const stateInMesh = () => node.datapath.last?.services[0]?.endpoints[0]?.state;
-    node.runtime.signal("t1");
+    node.engine.signal("t1");
     await node.settle();
     assert.equal(stateInMesh(), "live", "it may only read its configuration anew");
     node.sockets = sockets([], 1);
@@ -498,7 +498,7 @@ describe("a task that has to stop, and is the last that serves", () => {
     await node.assign({ ...task, desiredState: "shutdown" });
     await pass(500);
     assert.equal(stateNow()?.state, "shutdown");
-    assert.deepEqual(node.runtime.graces, [0]);
+    assert.deepEqual(node.engine.graces, [0]);
   });
 
   it("leaves later clients less than its full time, because others wait until it has stopped", async () => {
@@ -577,7 +577,7 @@ describe("a task with a port of its host", () => {
   it("refuses new clients after it stops listening on a signal, and serves again when it listens", async () => {
     node.sockets = connectedTo("first");
     await node.assign(onHost());
-    node.runtime.signal("t1");
+    node.engine.signal("t1");
     node.sockets = { ...connectedTo("first"), served: new Set() };
     await pass(100);
     assert.deepEqual([isOpen(), node.phaseOf("t1")], [false, "running"]);
@@ -650,7 +650,7 @@ describe("a task in users' networks alone", () => {
     await node.assign(inner());
     assert.equal(stateNow()?.state, "starting");
     node.sockets = sockets([]);
-    node.runtime.setHealth("t1", "healthy");
+    node.engine.setHealth("t1", "healthy");
     await node.settle();
     assert.equal(stateNow()?.state, "running");
   });
@@ -676,7 +676,7 @@ describe("a task in users' networks alone", () => {
     node.keeper.join("10.0.1.5", makeOverlay().vni);
     node.agent.onMesh(lan(3, "live"));
     await node.settle();
-    node.runtime.setAvailable(false);
+    node.engine.setAvailable(false);
     await node.settle();
     node.sockets = undefined;
     await pass(100);
@@ -696,7 +696,7 @@ describe("a task in users' networks alone", () => {
 
   it("is stopped, once unhealthy, when managers report that no virtual IP leads to it", async () => {
     await node.assign(inner());
-    node.runtime.setHealth("t1", "unhealthy");
+    node.engine.setHealth("t1", "unhealthy");
     await node.settle();
     assert.deepEqual([stateNow()?.state, node.phaseOf("t1")], ["running", "running"]);
     await node.assign({ ...inner(), desiredState: "shutdown" });
@@ -707,7 +707,7 @@ describe("a task in users' networks alone", () => {
 describe("a task that turns unhealthy", () => {
   const failHealthCheck = async () => {
     await node.assign(publishing("tcp"));
-    node.runtime.setHealth("t1", "unhealthy");
+    node.engine.setHealth("t1", "unhealthy");
     await node.settle();
   };
 
@@ -749,12 +749,12 @@ describe("a job that has to stop", () => {
 
   for (const [what, facts] of [
     ["ignores its stop signal and finishes in the grace period", { handlesSignals: false }],
-    ["has finished before the runtime knows it", { haveProcessesEnded: true }],
+    ["has finished before the Engine knows it", { haveProcessesEnded: true }],
   ] as const) {
     it(`is complete if it ${what}`, async () => {
       await stopJob(facts);
       await pass(9_000);
-      node.runtime.exit("t1", 0);
+      node.engine.exit("t1", 0);
       await pass(500);
       assert.equal(stateNow()?.state, "complete");
     });
@@ -765,7 +765,7 @@ describe("a job that has to stop", () => {
     await node.assign(makeTask("t1", { jobIteration: 0 }));
     const ended = node.agent.worker.endAll();
     await pass(1_000);
-    node.runtime.exit("t1", 0);
+    node.engine.exit("t1", 0);
     await pass(500);
     await pass(500);
     await ended;
@@ -780,7 +780,7 @@ describe("a job that has to stop", () => {
     it(`${what}, and is not complete`, async () => {
       await stopJob({ handlesSignals });
       await pass(waitMs);
-      assert.deepEqual([stateNow()?.state, node.runtime.graces], ["shutdown", [graceMs]]);
+      assert.deepEqual([stateNow()?.state, node.engine.graces], ["shutdown", [graceMs]]);
     });
   }
 });

@@ -14,9 +14,9 @@ for (const [what, volumeOptions, labels, expected] of [
   ["an external volume", {}, STACK, undefined],
 ] as const) {
   test(`a mount with ${what} is ${expected ? "reported" : "accepted"}`, async () => {
-    const runtime = { inspectVolume: async () => ({ driver: "local", options: OLD, labels }) };
+    const engine = { inspectVolume: async () => ({ driver: "local", options: OLD, labels }) };
     const mount = { type: "volume", source: "files", target: "/files", volumeOptions } as const;
-    assert.equal(await outdatedVolumeOf(runtime, [mount]), expected);
+    assert.equal(await outdatedVolumeOf(engine, [mount]), expected);
   });
 }
 

@@ -6,18 +6,18 @@ import type { Mount, Task } from "../../../shared/cluster/objects.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
 import { stackOf } from "../../../shared/cluster/services/start-order.ts";
 import { writtenVolumesOf } from "../../../shared/cluster/volumes/local-volumes.ts";
-import type { Runtime } from "../../runtime/runtime.ts";
+import type { Engine } from "../../engine/engine.ts";
 import type { LocalTask } from "../facts.ts";
 
-type Volumes = Pick<Runtime, "inspectVolume">;
+type Volumes = Pick<Engine, "inspectVolume">;
 
 /** The error is temporary, so the task waits and uses no restart attempt. */
 export async function requireVolumes(
-  runtime: Volumes,
+  engine: Volumes,
   { requiredVolumes = [] }: Pick<Task, "requiredVolumes">,
 ): Promise<void> {
   for (const name of requiredVolumes) {
-    if ((await runtime.inspectVolume(name)) === undefined)
+    if ((await engine.inspectVolume(name)) === undefined)
       throw new UnavailableError(`volume ${name} is missing`);
   }
 }
@@ -49,7 +49,7 @@ export function unmountedAmong(
 
 /** The first volume that exists with other driver options than its mount has. */
 export async function outdatedVolumeOf(
-  runtime: Volumes,
+  engine: Volumes,
   mounts: readonly Mount[],
 ): Promise<string | undefined> {
   for (const { type, source, volumeOptions } of mounts) {
@@ -58,7 +58,7 @@ export async function outdatedVolumeOf(
     // The Engine does not know the options of a plugin's volume that another node has created.
     if (name && name !== "local") continue;
     // The creation of the container reports an Engine that fails.
-    const volume = await runtime.inspectVolume(source).catch(() => undefined);
+    const volume = await engine.inspectVolume(source).catch(() => undefined);
     if (volume?.driver !== "local") continue;
     // A mount without options accepts any volume, unless its own stack has created that with some.
     const stack = stackOf({ labels: volumeOptions.labels ?? {} });

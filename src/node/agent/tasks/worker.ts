@@ -1,6 +1,6 @@
 /**
  * The node's tasks: one state machine for each assigned task. Containers whose task is no longer assigned are removed. The
- * worker follows the runtime's events, and lists all containers whenever it may have missed some.
+ * worker follows the Engine's events, and lists all containers whenever it may have missed some.
  */
 
 import { type Clock, delay, within } from "../../../base/clock.ts";
@@ -11,7 +11,7 @@ import type { Task, TaskState } from "../../../shared/cluster/objects.ts";
 import { DEFAULT_STOP_GRACE_MS } from "../../../shared/cluster/services/service-defaults.ts";
 import { logFieldsOf } from "../../../shared/cluster/tasks/task-names.ts";
 import type { TaskAssignment } from "../../../shared/protocol/assignment.ts";
-import { type ContainerState, RUNTIME_AWAY_MS, type RuntimeEvent } from "../../runtime/runtime.ts";
+import { type ContainerState, ENGINE_AWAY_MS, type EngineEvent } from "../../engine/engine.ts";
 import { Backoff } from "../backoff.ts";
 import type { FactsOf } from "../facts.ts";
 import { EngineStop } from "./engine-stop.ts";
@@ -24,7 +24,7 @@ const RESYNC_MS = 30_000;
 /** After so many comparisons without a difference, all containers are listed again. */
 const COMPARISONS_MAX = 10;
 /**
- * A runtime that has not listed its containers within this hangs and counts as away. Containers that cannot be inspected take
+ * An Engine that has not listed its containers within this hangs and counts as away. Containers that cannot be inspected take
  * five seconds of it.
  */
 const LIST_MS_MAX = 15_000;
@@ -45,9 +45,9 @@ export class Worker implements Startable {
   readonly #machines = new Map<string, TaskMachine>();
   readonly #stopping = new AbortController();
   #watching: Promise<void> | undefined;
-  /** The request for the list that is in progress. A runtime that hangs gets no second one. */
+  /** The request for the list that is in progress. An Engine that hangs gets no second one. */
   #listing: Promise<readonly ContainerState[]> | undefined;
-  /** The runtime's last list, by task. Machines are made only after the first list, since a task may have its container already. */
+  /** The Engine's last list, by task. Machines are made only after the first list, since a task may have its container already. */
   #containers: ReadonlyMap<string, ContainerState> | undefined;
   /** Containers without a task that are being removed, by container ID. */
   readonly #orphans = new Map<string, Promise<void>>();
@@ -68,7 +68,7 @@ export class Worker implements Startable {
     this.#interruptions = new Interruptions(components);
     this.#engineStop = new EngineStop(components, this.#stopping.signal);
     const { facts } = components;
-    facts.watch(["isEngineStopping", "silent", "runtime"], () => {
+    facts.watch(["isEngineStopping", "silent", "engineContact"], () => {
       for (const machine of this.#machines.values()) machine.noteEngine();
     });
     facts.watch(["assigned"], () => this.#onAssigned());
@@ -95,7 +95,7 @@ export class Worker implements Startable {
     await Promise.allSettled(this.#orphans.values());
   }
 
-  /** Ends all tasks, since the host shuts down. A task that its runtime cannot end is left to the host. */
+  /** Ends all tasks, since the host shuts down. A task that its Engine cannot end is left to the host. */
   async endAll(): Promise<void> {
     this.#isEnding = true;
     const end = (machine: TaskMachine) =>
@@ -129,7 +129,7 @@ export class Worker implements Startable {
     return this.#machines.get(taskID);
   }
 
-  /** Resolves when the runtime has no container of Weft's any more. */
+  /** Resolves when the Engine has no container of Weft's any more. */
   async emptied(): Promise<void> {
     while (!this.#isEmpty()) await this.#changed.promise;
   }
@@ -140,7 +140,7 @@ export class Worker implements Startable {
     await Promise.allSettled(this.#orphans.values());
   }
 
-  // ---- the runtime -----------------------------------------------------------------------------
+  // ---- the Engine -----------------------------------------------------------------------------
 
   async #watch(): Promise<void> {
     const { signal } = this.#stopping;
@@ -152,7 +152,7 @@ export class Worker implements Startable {
         await this.#interruptions.update(containers);
         // An Engine that was killed ends its containers when it starts again. Their stop signals are among the missed events.
         if (awaySince !== undefined) {
-          for (const event of await this.#components.runtime.missedEvents()) this.#onEvent(event);
+          for (const event of await this.#components.engine.missedEvents()) this.#onEvent(event);
         }
         if (signal.aborted) return;
         this.#setContainers(containers);
@@ -165,13 +165,13 @@ export class Worker implements Startable {
         const now = this.#clock.monotonic();
         this.#noteFailure(error, awaySince === undefined ? undefined : now - awaySince);
         awaySince ??= now;
-        await delay(this.#clock, "runtime-retry", backoff.next(), signal).catch(() => {});
+        await delay(this.#clock, "engine-retry", backoff.next(), signal).catch(() => {});
       }
     }
   }
 
   async #list(): Promise<readonly ContainerState[]> {
-    this.#listing ??= this.#components.runtime.list().finally(() => {
+    this.#listing ??= this.#components.engine.list().finally(() => {
       this.#listing = undefined;
     });
     const listing = this.#listing;
@@ -182,7 +182,8 @@ export class Worker implements Startable {
   #noteAnswer(): void {
     const { facts } = this.#components;
     if (facts.now.isEngineStopping) this.#engineStop.check();
-    if (facts.now.runtime.state !== "answers") facts.set("runtime", { state: "answers" });
+    if (facts.now.engineContact.state !== "answers")
+      facts.set("engineContact", { state: "answers" });
   }
 
   /** Logs a warning at the first failure. Managers learn of it when it lasts. */
@@ -190,14 +191,14 @@ export class Worker implements Startable {
     const { facts } = this.#components;
     const level = lastsMs === undefined ? "warn" : "debug";
     this.#log[level]("the container runtime does not answer", { error });
-    const before = facts.now.runtime;
+    const before = facts.now.engineContact;
     const state = before.state === "unknown" ? "unknown" : "silent";
     // A new daemon has no session until it knows, and managers would give up the tasks that still run meanwhile.
-    const isUrgent = state === "unknown" && facts.now.engine?.keepsContainers === true;
-    const isAway = isUrgent || (lastsMs !== undefined && lastsMs >= RUNTIME_AWAY_MS);
+    const isUrgent = state === "unknown" && facts.now.engineDescription?.keepsContainers === true;
+    const isAway = isUrgent || (lastsMs !== undefined && lastsMs >= ENGINE_AWAY_MS);
     const problem = isAway ? `its container runtime is away: ${messageOf(error)}` : before.problem;
     if (state === before.state && problem === before.problem) return;
-    facts.set("runtime", problem === undefined ? { state } : { state, problem });
+    facts.set("engineContact", problem === undefined ? { state } : { state, problem });
   }
 
   /** Returns when it is time to list all containers again. */
@@ -206,7 +207,7 @@ export class Worker implements Startable {
     const signal = AbortSignal.any([this.#stopping.signal, resync.signal]);
     void this.#untilOther(signal).then(() => resync.abort());
     try {
-      for await (const event of this.#components.runtime.events(signal)) this.#onEvent(event);
+      for await (const event of this.#components.engine.events(signal)) this.#onEvent(event);
     } finally {
       resync.abort();
     }
@@ -214,11 +215,11 @@ export class Worker implements Startable {
 
   /** Resolves when the containers differ from the last list, when they may, or with the signal. Never rejects. */
   async #untilOther(signal: AbortSignal): Promise<void> {
-    const { runtime } = this.#components;
+    const { engine } = this.#components;
     for (let comparisons = 0; comparisons < COMPARISONS_MAX; comparisons++) {
       try {
-        await delay(this.#clock, "runtime-resync", RESYNC_MS, signal);
-        const isOther = runtime.hasOtherContainers();
+        await delay(this.#clock, "engine-resync", RESYNC_MS, signal);
+        const isOther = engine.hasOtherContainers();
         if (!(await within(this.#clock, LIST_MS_MAX, isOther)) || (await isOther)) return;
       } catch {
         return; // stopped, or the next list reports the error
@@ -226,10 +227,10 @@ export class Worker implements Startable {
     }
   }
 
-  #onEvent(event: RuntimeEvent): void {
+  #onEvent(event: EngineEvent): void {
     const { facts } = this.#components;
-    // Parts that watch these fields ask the runtime again.
-    if (event.kind === "reload") return facts.set("runtime", { state: "answers" });
+    // Parts that watch these fields ask the Engine again.
+    if (event.kind === "reload") return facts.set("engineContact", { state: "answers" });
     if (event.kind === "volume") return facts.set("volumeEvents", facts.now.volumeEvents + 1);
     const { taskID, kind, signal } = event;
     const machine = this.#machines.get(taskID);
@@ -259,7 +260,7 @@ export class Worker implements Startable {
     if (isFirst) this.#endOrphans();
   }
 
-  /** Claims ports before the machines exist: the tasks may run, and their clients do not wait for the runtime. */
+  /** Claims ports before the machines exist: the tasks may run, and their clients do not wait for the Engine. */
   #updateClaims(before: readonly TaskAssignment[]): void {
     const { ports } = this.#components;
     const removed = new Set(before.map(({ task }) => task.id));
@@ -369,11 +370,11 @@ export class Worker implements Startable {
   /** The assignment was removed while no daemon ran. */
   #endOrphan({ taskID, containerID }: ContainerState): void {
     if (this.#machines.has(taskID) || this.#orphans.has(containerID)) return;
-    const { runtime } = this.#components;
+    const { engine } = this.#components;
     this.#log.info("a container without an assigned task is removed", { task: taskID });
-    const ending = runtime
+    const ending = engine
       .stop(containerID, { graceMs: DEFAULT_STOP_GRACE_MS })
-      .then(() => runtime.remove(containerID))
+      .then(() => engine.remove(containerID))
       .catch((error: unknown) => {
         this.#log.warn("a container without a task is not removed yet", { error });
       })

@@ -10,9 +10,9 @@ import type { Plugins } from "../../../shared/plugins/plugins.ts";
 import { NO_PLUGINS } from "../../../shared/plugins/testing/no-plugins.ts";
 import type { VolumeAssignment } from "../../../shared/protocol/assignment.ts";
 import type { ConnectionState } from "../../datapath/requests/connection-state.ts";
+import { FakeEngine, type FakeProgram } from "../../engine/testing/fake-engine.ts";
 import type { AnnouncedEndpoint } from "../../gossip/endpoint-announcements.ts";
 import { FakeProxy } from "../../proxy/testing/fake-proxy.ts";
-import { type FakeProgram, FakeRuntime } from "../../runtime/testing/fake-runtime.ts";
 import { Agent, type AgentComponents } from "../agent.ts";
 import type { EndpointOverrides } from "../mesh/corrected-mesh.ts";
 import type { ConnectionKey } from "../tasks/task-requests.ts";
@@ -40,7 +40,7 @@ export class FakeNode {
   /** Tasks that managers mark as the last ones to serve. */
   readonly last = new Set<string>();
   readonly logged: string[] = [];
-  readonly runtime = new FakeRuntime({
+  readonly engine = new FakeEngine({
     program: ({ taskID }) => this.programs.get(taskID) ?? {},
     before: async (operation, subject) => {
       this.operations.push(`${operation} ${subject}`);
@@ -55,7 +55,7 @@ export class FakeNode {
   listening: ReadonlySet<number> | undefined;
   /** Whether tasks react to their stop signal. Undefined if the kernel does not show it. */
   handlesSignals: boolean | undefined = true;
-  /** The tasks' processes have ended, whatever the runtime reports. */
+  /** The tasks' processes have ended, whatever the Engine reports. */
   haveProcessesEnded = false;
   /** Processor time that the tasks have taken. */
   workedMs = 0;
@@ -116,12 +116,12 @@ export class FakeNode {
   }
 
   #daemon(): Agent {
-    const { runtime, keeper, datapath, clock, meters } = this;
+    const { engine, keeper, datapath, clock, meters } = this;
     return new Agent(
       {
         ...fakeAgentParts(),
         gossip: this.#gossip(),
-        runtime,
+        engine,
         keeper,
         ensureKeeper: async () => {},
         datapath,
@@ -153,7 +153,7 @@ export class FakeNode {
           memoryKills: () => this.memoryKills,
           runsIn: (_pid, containerID) =>
             !this.haveProcessesEnded &&
-            this.runtime.containers.get(containerID)?.state.phase === "running",
+            this.engine.containers.get(containerID)?.state.phase === "running",
         },
         requests: {
           routeAnswers: async () => {},
@@ -225,6 +225,6 @@ export class FakeNode {
   }
 
   phaseOf(taskID: string): string | undefined {
-    return this.runtime.containerOf(taskID)?.state.phase;
+    return this.engine.containerOf(taskID)?.state.phase;
   }
 }

@@ -8,7 +8,7 @@ import { seededRandom } from "../../../base/testing/seeded-random.ts";
 import { EngineUpstream, PENDING_MAX } from "./engine-upstream.ts";
 
 /** A resolver like the Engine's that answers on demand. */
-class FakeEngine implements AsyncDisposable {
+class FakeEngineResolver implements AsyncDisposable {
   readonly asked: { readonly data: Buffer; readonly port: number }[] = [];
   #socket: Socket = createSocket("udp4");
   readonly #clients: Socket[] = [];
@@ -28,8 +28,8 @@ class FakeEngine implements AsyncDisposable {
     random: seededRandom(1),
   });
 
-  static async create(): Promise<FakeEngine> {
-    const engine = new FakeEngine();
+  static async create(): Promise<FakeEngineResolver> {
+    const engine = new FakeEngineResolver();
     await engine.#listen();
     return engine;
   }
@@ -70,7 +70,7 @@ const queryOf = (id: number, text: string) =>
   Buffer.concat([Buffer.from([id >> 8, id & 0xff]), Buffer.from(text)]);
 
 test("each client gets its own answer under its own ID, in any order", async () => {
-  await using engine = await FakeEngine.create();
+  await using engine = await FakeEngineResolver.create();
   const first = engine.upstream.exchange(queryOf(7, "first"), "udp");
   const second = engine.upstream.exchange(queryOf(7, "second"), "udp");
   await engine.received(2);
@@ -85,7 +85,7 @@ test("each client gets its own answer under its own ID, in any order", async () 
 });
 
 test("a silent Engine limits waiting time and number of queries", async () => {
-  await using engine = await FakeEngine.create();
+  await using engine = await FakeEngineResolver.create();
   const waiting = Array.from({ length: PENDING_MAX }, (_, at) =>
     engine.upstream.exchange(queryOf(at, "slow"), "udp").catch(String),
   );
@@ -102,7 +102,7 @@ test("a silent Engine limits waiting time and number of queries", async () => {
 });
 
 test("after a restart with live containers, the Engine is reached on its new port", async () => {
-  await using engine = await FakeEngine.create();
+  await using engine = await FakeEngineResolver.create();
   const ask = async (text: string) => {
     const answer = engine.upstream.exchange(queryOf(7, text), "udp");
     await engine.received(1);

@@ -150,7 +150,7 @@ export interface NodeDescription {
   readonly isShuttingDown?: true;
   /** Its part in each floating address. `addresses` and `interfaces` never have these. */
   readonly floating?: readonly FloatingStatus[];
-  /** Why the node cannot run tasks, for example without its Docker Engine. Its status is then down. */
+  /** Why the Engine is away. The node's status is then down. All versions send and store it under this name. */
   readonly runtimeProblem?: string;
   /** With `runtimeProblem` and the Engine's `live-restore`: the tasks that still run. They keep their slots and clients. */
   readonly survivingTasks?: readonly string[];

@@ -26,7 +26,7 @@ const credentialSpec = struct("swarm.CredentialSpec", {
   registry: unlessEmpty("Registry", text),
 });
 
-/** A container's security options. The runtime's defaults apply to absent ones. */
+/** A container's security options. The Engine's defaults apply to absent ones. */
 export const privileges = struct("swarm.Privileges", {
   /** For Windows containers: where their credentials are. One field is set. The Engine rejects tasks with it on Linux. */
   credentialSpec: unlessEmpty("CredentialSpec", credentialSpec),

@@ -1,15 +1,12 @@
 /**
- * A host's Docker Engine: the fake runtime, with operations that take time. Its containers get links from the keeper, and
- * run programs. It passes the runtime's contract in units/engine.cases.ts.
+ * A host's Docker Engine: the fake Engine, with operations that take time. Its containers get links from the keeper, and
+ * run programs. It passes the Engine's contract in units/engine.cases.ts.
  */
 import { createServer } from "node:http";
 import type { Random } from "../../../../src/base/random.ts";
 import type { FakeKeeper } from "../../../../src/node/agent/testing/fakes.ts";
-import type { RuntimeNetwork } from "../../../../src/node/runtime/runtime.ts";
-import {
-  type FakeOperation,
-  FakeRuntime,
-} from "../../../../src/node/runtime/testing/fake-runtime.ts";
+import type { PlaceholderNetwork } from "../../../../src/node/engine/engine.ts";
+import { FakeEngine, type FakeOperation } from "../../../../src/node/engine/testing/fake-engine.ts";
 import type { LocalNetwork } from "../../../../src/shared/cluster/objects.ts";
 import { TASK_LINK_PREFIX } from "../../../../src/shared/mesh/kernel-names.ts";
 import * as net from "../platform/net.ts";
@@ -32,7 +29,7 @@ const OPERATION_MS: Readonly<Record<FakeOperation, number>> = {
 /** The time from the first listening socket to the result of a health check. */
 const HEALTHY_MS = 500;
 
-export class Engine extends FakeRuntime {
+export class SimEngine extends FakeEngine {
   /** The running programs, by task. */
   readonly programs = new Map<string, Program>();
   /** Operations take this many times as long, as on a busy host. */
@@ -72,7 +69,7 @@ export class Engine extends FakeRuntime {
     net.createServer((socket) => http.emit("connection", socket)).listen(ENGINE_SOCKET);
   }
 
-  override async ensureNetwork(network: RuntimeNetwork): Promise<void> {
+  override async ensureNetwork(network: PlaceholderNetwork): Promise<void> {
     await super.ensureNetwork(network);
     this.#vnis.set(network.name, network.overlay?.vni);
   }

@@ -1,6 +1,6 @@
 /** The programs in containers, as the agent sees them in /proc and as clients reach them. */
-import type { ContainerConfig } from "../../../../src/node/runtime/runtime.ts";
-import type { FakeProgram } from "../../../../src/node/runtime/testing/fake-runtime.ts";
+import type { ContainerConfig } from "../../../../src/node/engine/engine.ts";
+import type { FakeProgram } from "../../../../src/node/engine/testing/fake-engine.ts";
 import type { Host } from "../world/host.ts";
 import { currentProcess } from "../world/process.ts";
 

@@ -2,7 +2,7 @@
 import type { Random } from "../../../../src/base/random.ts";
 import { DEFAULT_STOP_GRACE_MS } from "../../../../src/shared/cluster/services/service-defaults.ts";
 import type { Cluster } from "../cluster.ts";
-import type { Engine } from "../edges/engine.ts";
+import type { SimEngine } from "../edges/engine.ts";
 import type { SimNode } from "../node.ts";
 import { between, pick } from "../world/chance.ts";
 import { type Fault, lasting, victim } from "./fault.ts";
@@ -75,7 +75,7 @@ export async function restartSlowly(cluster: Cluster, node: SimNode): Promise<vo
   services.post(0, () => engine.setAvailable(true));
 }
 
-function endPrograms(engine: Engine): void {
+function endPrograms(engine: SimEngine): void {
   for (const taskID of engine.programs.keys()) {
     engine.signal(taskID);
     engine.exit(taskID, 0);
@@ -86,7 +86,7 @@ function strike(
   cluster: Cluster,
   random: Random,
   what: string,
-  happen: (engine: Engine, taskID: string) => void,
+  happen: (engine: SimEngine, taskID: string) => void,
 ): void {
   const { engine, services } = victim(cluster, random);
   const { config } = pick(random, [...engine.programs.values()]) ?? {};

@@ -1,11 +1,11 @@
-/** The runtime's contract on the simulated Engine, called from another process as a daemon calls it. */
+/** The Engine's contract on the simulated Engine, called from another process as a daemon calls it. */
 import { FakeKeeper } from "../../../../src/node/agent/testing/fakes.ts";
-import type { Runtime } from "../../../../src/node/runtime/runtime.ts";
+import type { Engine } from "../../../../src/node/engine/engine.ts";
 import {
   type ContractProgram,
-  runtimeContract,
-} from "../../../../src/node/runtime/testing/runtime-contract.ts";
-import { Engine } from "../edges/engine.ts";
+  engineContract,
+} from "../../../../src/node/engine/testing/engine-contract.ts";
+import { SimEngine } from "../edges/engine.ts";
 import type { Image } from "../edges/programs.ts";
 import { remote } from "../edges/remote.ts";
 import { test } from "../etcd/simulated.ts";
@@ -27,17 +27,17 @@ const IMAGES: Record<`${ContractProgram}:latest`, Image> = {
   "missing:latest": { ...QUICK, startError: "executable file not found in $PATH" },
 };
 
-let runtime: Runtime;
+let engine: Engine;
 
-runtimeContract("simulated Engine", {
+engineContract("simulated Engine", {
   image: "forever:latest",
-  runtime: () => runtime,
+  engine: () => engine,
   program: (name) => ({ image: `${name}:latest` }),
   it: (name, run) =>
     test(name, () => {
       const { host } = currentProcess();
       const owner = host.spawn("engine", () => {});
-      runtime = remote(new Engine(host, new FakeKeeper(), IMAGES), () => owner);
+      engine = remote(new SimEngine(host, new FakeKeeper(), IMAGES), () => owner);
       return run();
     }),
 });

@@ -5,16 +5,16 @@ import { withPort } from "../../../../base/net/host-port.ts";
 import { freeAddress } from "../../../../base/testing/free-address.ts";
 import { pacedClock } from "../../../../base/testing/paced-clock.ts";
 import { ApiServer } from "../../server/server.ts";
-import { ask, type FakeEngine, startFakeEngine } from "../../testing/fake-engine-api.ts";
+import { ask, type FakeEngineApi, startFakeEngineApi } from "../../testing/fake-engine-api.ts";
 import { FakeBackend } from "../../testing/fake-manager.ts";
 import { MetricsServer, parseMetricsAddr } from "./metrics.ts";
 
 const PAGE = "# HELP weft_x X.\n# TYPE weft_x gauge\nweft_x 1\n";
 
 describe("the metrics page", () => {
-  let engine: FakeEngine;
+  let engine: FakeEngineApi;
   beforeEach(async () => {
-    engine = await startFakeEngine();
+    engine = await startFakeEngineApi();
   });
   afterEach(() => engine.stop());
 

@@ -93,7 +93,7 @@ describe("a task's target ports", () => {
     listenOn(9);
     node.programs.set("t1", { health: "starting" });
     await node.assign(publishing(80));
-    node.runtime.setHealth("t1", "healthy");
+    node.engine.setHealth("t1", "healthy");
     await node.settle();
     assert.equal(statusNow()?.state, "running");
     assert.deepEqual(findingsNow()?.listening?.unserved, [tcp(80)]);
@@ -216,10 +216,10 @@ describe("a kill for lack of memory", () => {
 
   it("of a child is reported while the task runs, and stays when it fails", async () => {
     await node.assign(limited);
-    node.runtime.reportOutOfMemory("t1");
+    node.engine.reportOutOfMemory("t1");
     await node.settle();
     assert.deepEqual([statusNow()?.state, findingsNow()], ["running", { outOfMemory: true }]);
-    node.runtime.exit("t1", 1);
+    node.engine.exit("t1", 1);
     await node.settle();
     assert.deepEqual([statusNow()?.state, findingsNow()], ["failed", { outOfMemory: true }]);
   });
@@ -235,8 +235,8 @@ describe("a kill for lack of memory", () => {
       node.memoryKills = 7;
       await node.assign(limited);
       node.memoryKills += kills;
-      if (signal) node.runtime.signal("t1", "9");
-      node.runtime.exit("t1", code);
+      if (signal) node.engine.signal("t1", "9");
+      node.engine.exit("t1", code);
       await node.settle();
       assert.deepEqual([statusNow()?.state, findingsNow()?.outOfMemory], ["failed", outOfMemory]);
     });
@@ -274,7 +274,7 @@ describe("a task's output", () => {
     node.programs.set("t1", { output: [{ stream: "stdout", text: "hunter2\n" }] });
     await node.assign(withSecret);
     rmSync(join(directory, "secrets", "t1"), { recursive: true });
-    node.runtime.exit("t1", 255);
+    node.engine.exit("t1", 255);
     await node.wait();
     assert.deepEqual([statusNow()?.state, findingsNow()], ["failed", undefined]);
   });
@@ -284,7 +284,7 @@ describe("a task's output", () => {
     ["cannot be read", () => Promise.reject(new SystemError("does not support reading"))],
   ] as const) {
     it(`does not delay its failure if the logging driver ${name}`, async () => {
-      node.runtime.logs = () => ({ [Symbol.asyncIterator]: () => ({ next }) });
+      node.engine.logs = () => ({ [Symbol.asyncIterator]: () => ({ next }) });
       node.programs.set("t1", { exitCode: 1 });
       await node.assign(makeTask("t1"));
       assert.deepEqual([statusNow()?.state, findingsNow()], ["failed", undefined]);
@@ -295,8 +295,8 @@ describe("a task's output", () => {
     node.secrets.set("s1", Buffer.from("hunter2"));
     node.programs.set("t1", { health: "starting" });
     await node.assign(withSecret);
-    node.runtime.failCheck("t1", { exitCode: 1, output: "hunter2\nis wrong\n" });
-    node.runtime.setHealth("t1", "unhealthy");
+    node.engine.failCheck("t1", { exitCode: 1, output: "hunter2\nis wrong\n" });
+    node.engine.setHealth("t1", "unhealthy");
     await until(() => statusNow()?.state === "failed" && findingsNow());
     assert.deepEqual(findingsNow(), { failedCheck: { exitCode: 1, output: "*** is wrong" } });
   });
@@ -305,10 +305,10 @@ describe("a task's output", () => {
     const failedCheck = { exitCode: 7, output: "refused" };
     node.programs.set("t1", { health: "starting" });
     await node.assign(makeTask("t1"));
-    node.runtime.failCheck("t1", failedCheck);
+    node.engine.failCheck("t1", failedCheck);
     await pass(FIRST_LOOK_MS);
     assert.deepEqual([statusNow()?.state, findingsNow()], ["starting", { failedCheck }]);
-    node.runtime.setHealth("t1", "healthy");
+    node.engine.setHealth("t1", "healthy");
     await node.settle();
     assert.deepEqual([statusNow()?.state, findingsNow()], ["running", undefined]);
   });
@@ -319,10 +319,10 @@ it("a task that waits for a port loses its failed check when one passes", async 
   node.programs.set("t1", { health: "starting" });
   const awaitedPorts = { ports: [tcp(80)], afterMs: 0 };
   await node.assign({ ...publishing(80), orchestration: { awaitedPorts } });
-  node.runtime.failCheck("t1", { exitCode: 1, output: "" });
+  node.engine.failCheck("t1", { exitCode: 1, output: "" });
   await pass(FIRST_LOOK_MS);
   assert.deepEqual(Object.keys(findingsNow() ?? {}), ["failedCheck"]);
-  node.runtime.setHealth("t1", "healthy");
+  node.engine.setHealth("t1", "healthy");
   await node.settle();
   assert.deepEqual(
     [statusNow()?.state, Object.keys(findingsNow() ?? {})],
@@ -387,7 +387,7 @@ describe("a task's questions", () => {
     const steps = [
       () => pass(QUIET_MS, QUIET_MS),
       () => (packets += 1e6),
-      () => node.runtime.exit("t1", 1),
+      () => node.engine.exit("t1", 1),
     ];
     for (const step of steps) {
       await send(7, question("db"));
@@ -414,8 +414,8 @@ describe("a task's questions", () => {
 it("a start that waits names its step and its error, until it continues", async () => {
   const pull = Promise.withResolvers<void>();
   node.held = pull.promise;
-  const create = node.runtime.create.bind(node.runtime);
-  node.runtime.create = () => Promise.reject(new UnavailableError("busy"));
+  const create = node.engine.create.bind(node.engine);
+  node.engine.create = () => Promise.reject(new UnavailableError("busy"));
   await node.assign(makeTask("t1"));
   await pass(SILENT_WAIT_MS);
   assert.deepEqual(findingsNow(), { waiting: { step: "image" } });
@@ -423,14 +423,14 @@ it("a start that waits names its step and its error, until it continues", async 
   pull.resolve();
   await node.wait();
   assert.deepEqual(findingsNow(), { waiting: { step: "container", error: "busy" } });
-  node.runtime.create = create;
+  node.engine.create = create;
   await node.wait();
   assert.deepEqual([statusNow()?.state, findingsNow()], ["running", undefined]);
 });
 
 it("the node's description changes only when its disk passes a limit", async () => {
   const describedWith = async (freeBytes: number) => {
-    node.runtime.space = { path: "/data", totalBytes: 40e9, freeBytes };
+    node.engine.space = { path: "/data", totalBytes: 40e9, freeBytes };
     await pass(HOST_CHECK_MS);
     return await node.agent.description();
   };

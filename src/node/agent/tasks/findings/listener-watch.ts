@@ -17,7 +17,7 @@ import { commonRanges, portCount } from "../../../../shared/cluster/ports/port-r
 import { targetPortsOf } from "../../../../shared/cluster/ports/target-ports.ts";
 import { sameValue } from "../../../../shared/cluster/same-value.ts";
 import { mustStop } from "../../../../shared/protocol/assignment.ts";
-import type { ContainerState } from "../../../runtime/runtime.ts";
+import type { ContainerState } from "../../../engine/engine.ts";
 import type { TaskProcessReader } from "../processes.ts";
 import type { FindingsChange } from "../task-status.ts";
 import { comparePorts } from "./port-comparison.ts";

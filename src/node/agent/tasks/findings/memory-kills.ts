@@ -1,12 +1,12 @@
 /**
- * Recognizes a task that the kernel has killed at its memory limit, when the runtime does not report that.
+ * Recognizes a task that the kernel has killed at its memory limit, when the Engine does not report that.
  *
  * The Engine's event and flag come from containerd, which watches the container's cgroup. On cgroup v2 the event may follow
  * the exit, or be lost when the cgroup is removed first (containerd/containerd#8893). The host's count of such kills covers
  * that case.
  */
 import type { Task } from "../../../../shared/cluster/objects.ts";
-import type { ContainerState } from "../../../runtime/runtime.ts";
+import type { ContainerState } from "../../../engine/engine.ts";
 import type { TaskProcessReader } from "../processes.ts";
 
 /** 128 + SIGKILL. */
@@ -32,7 +32,7 @@ export class MemoryKills {
     if (machine.task.spec.resources?.limits?.memoryBytes) this.#count = processes.memoryKills();
   }
 
-  /** Whether such a kill explains the container's end. `wasSignalled`: the runtime has sent it a signal. */
+  /** Whether such a kill explains the container's end. `wasSignalled`: the Engine has sent it a signal. */
   explains(container: ContainerState | undefined, wasSignalled: boolean): boolean {
     if (container?.exitCode !== KILLED || wasSignalled || this.#count === undefined) return false;
     return (this.#components.processes.memoryKills() ?? 0) > this.#count;

@@ -7,13 +7,13 @@ import { type Clock, delay } from "../../../../base/clock.ts";
 import type { Logger } from "../../../../base/logger.ts";
 import type { FailedCheck, Task, TaskStatus } from "../../../../shared/cluster/objects.ts";
 import { sameValue } from "../../../../shared/cluster/same-value.ts";
-import type { ContainerState, Runtime } from "../../../runtime/runtime.ts";
+import type { ContainerState, Engine } from "../../../engine/engine.ts";
 import type { TaskFiles } from "../task-files.ts";
 import { type FindingsChange, isAboutCheck } from "../task-status.ts";
 import { lastLines, oneLine } from "./program-output.ts";
 
 /**
- * The runtime has no event for a check that fails during the start. The first look comes after this time, because early
+ * The Engine has no event for a check that fails during the start. The first look comes after this time, because early
  * failures are normal. Each later pause is twice as long, because the output may differ each time.
  */
 export const FIRST_LOOK_MS = 10_000;
@@ -31,7 +31,7 @@ export interface OutputWatchComponents {
     readonly status: TaskStatus;
     readonly assigned: boolean;
   };
-  readonly runtime: Pick<Runtime, "inspect" | "logs">;
+  readonly engine: Pick<Engine, "inspect" | "logs">;
   readonly files: Pick<TaskFiles, "secretsOf">;
   readonly clock: Clock;
   readonly log: Logger;
@@ -83,11 +83,11 @@ export class OutputWatch {
   }
 
   async #followStart(containerID: string): Promise<void> {
-    const { machine, runtime, clock, signal } = this.#components;
+    const { machine, engine, clock, signal } = this.#components;
     for (let pauseMs = FIRST_LOOK_MS; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
       await delay(clock, "failed-check", pauseMs, signal).catch(() => {});
       if (signal.aborted || !machine.assigned || machine.status.state !== "starting") return;
-      const container = await runtime.inspect(containerID).catch(() => undefined);
+      const container = await engine.inspect(containerID).catch(() => undefined);
       if (container?.health === "starting") await this.#reportCheck(container.failedCheck);
     }
   }
@@ -109,14 +109,14 @@ export class OutputWatch {
 
   /** Empty if the logging driver cannot be read. */
   async #readLog(containerID: string, sinceMs: number): Promise<string> {
-    const { machine, runtime, clock, log } = this.#components;
+    const { machine, engine, clock, log } = this.#components;
     const late = new AbortController();
     const timer = clock.timer("last-log-lines", LOG_MS_MAX, () => late.abort());
     const signal = AbortSignal.any([this.#components.signal, late.signal]);
     const options = sinceMs > 0 ? { ...LOG, since: (sinceMs / 1_000).toFixed(3) } : LOG;
     const lines: string[] = [];
     try {
-      for await (const { data } of runtime.logs(containerID, options, signal)) {
+      for await (const { data } of engine.logs(containerID, options, signal)) {
         lines.push(Buffer.from(data.subarray(0, LINE_BYTES_MAX)).toString().trimEnd());
         // A logging plugin may ignore `tail`.
         if (lines.length > LOG.tail) lines.shift();

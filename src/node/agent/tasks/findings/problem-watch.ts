@@ -4,7 +4,7 @@ import { type Clock, delay } from "../../../../base/clock.ts";
 import { ACCESS_ERROR, type Task, type TaskStatus } from "../../../../shared/cluster/objects.ts";
 import { sameValue } from "../../../../shared/cluster/same-value.ts";
 import { mustStop } from "../../../../shared/protocol/assignment.ts";
-import type { ContainerState } from "../../../runtime/runtime.ts";
+import type { ContainerState } from "../../../engine/engine.ts";
 import type { TaskProcessReader } from "../processes.ts";
 import { type FindingsChange, withFindings } from "../task-status.ts";
 import { AttemptWatch } from "./attempt-watch.ts";

@@ -1,0 +1,106 @@
+import assert from "node:assert/strict";
+import { Readable } from "node:stream";
+import { buffer } from "node:stream/consumers";
+import { test } from "node:test";
+import { decodeImage } from "../../../shared/docker/engine-objects.ts";
+import { identityOf } from "../../../shared/protocol/image-identity.ts";
+import { FakeEngineSocket } from "../testing/fake-engine-socket.ts";
+import { EngineImages } from "./engine-images.ts";
+
+const BUILT = {
+  Id: "sha256:built",
+  Created: "2026-01-01T10:00:00.123456789Z",
+  RootFS: { Layers: ["sha256:layer"] },
+  Config: { Cmd: ["app"], Env: null, Labels: null, User: "" },
+};
+/** The same image in the other kind of store, from a newer Engine. */
+const CONVERTED = {
+  ...BUILT,
+  Id: "sha256:other",
+  Created: "2026-01-01T11:00:00.123456789+01:00",
+  Config: { Cmd: ["app"] },
+};
+
+/** Loads an archive into an Engine that finds `loaded` in it. Resolves with the tags that were set. */
+async function load(
+  loaded: { readonly Id: string } & Record<string, unknown>,
+  archive = Readable.from([Buffer.alloc(1024)]),
+) {
+  await using engine = await FakeEngineSocket.serve((request, response) => {
+    const isLoad = request.url?.includes("/load") === true;
+    const answer = isLoad ? { stream: `Loaded image ID: ${loaded.Id}\n` } : loaded;
+    request.resume().on("end", () => response.end(JSON.stringify(answer)));
+  });
+  const signal = new AbortController().signal;
+  await new EngineImages(engine.client).load(identityOf(decodeImage(BUILT)), archive, signal);
+  const tags = engine.asked.filter(({ call }) => call.endsWith("/tag"));
+  return tags.map(({ call, query }) => `${call} ${query.get("repo")}:${query.get("tag")}`);
+}
+
+test("a loaded image is kept under its ID in the cluster, also if the store gives it another", async () => {
+  assert.deepEqual(await load(CONVERTED), [
+    "POST /images/sha256:other/tag weft.invalid/kept:built",
+  ]);
+});
+
+test("an image with other layers or settings is refused", async () => {
+  const checked = { Config: { Cmd: ["app"], Healthcheck: { Interval: 1 } } };
+  for (const change of [
+    checked,
+    { RootFS: { Layers: ["sha256:x"] } },
+    { Config: { Cmd: ["sh"] } },
+  ]) {
+    await assert.rejects(load({ ...CONVERTED, ...change }), /the archive has another image/);
+  }
+});
+
+test("the error of an archive is not blamed on the Engine", async () => {
+  const archive = Readable.from([Buffer.alloc(600)]);
+  await assert.rejects(load(CONVERTED, archive), { message: "the archive is incomplete" });
+});
+
+test("a loaded image gets no mark if the user has a name for it", async () => {
+  assert.deepEqual(await load({ ...CONVERTED, RepoTags: ["app:latest"] }), []);
+  assert.deepEqual(await load({ ...CONVERTED, RepoDigests: ["lan/app@sha256:manifest"] }), []);
+});
+
+test("the image is found among several that an archive brings", async () => {
+  await using engine = await FakeEngineSocket.serve((request, response) => {
+    const lines = [CONVERTED.Id, "sha256:x"].map((id) => ({ stream: `Loaded image ID: ${id}\n` }));
+    const image = request.url?.includes("other") === true ? CONVERTED : { Id: "sha256:x" };
+    const answers = request.url?.includes("/load") === true ? lines : [image];
+    request
+      .resume()
+      .on("end", () => response.end(answers.map((each) => JSON.stringify(each)).join("\n")));
+  });
+  const images = new EngineImages(engine.client);
+  await images.load(identityOf(decodeImage(BUILT)), Readable.from([]), AbortSignal.any([]));
+  assert.equal(await images.find(BUILT.Id), CONVERTED.Id);
+});
+
+test("the list tells marks beside a name of the user, and knows such an image without its mark", async () => {
+  const mark = (id: string) => `weft.invalid/kept:${id}`;
+  let rows: readonly unknown[] = [
+    { Id: "sha256:a", RepoTags: [mark("a")], RepoDigests: ["weft.invalid/kept@sha256:a"] },
+    { Id: "sha256:local", RepoTags: ["app:latest", mark("b")] },
+    { Id: "sha256:c", RepoTags: [mark("c")], RepoDigests: ["lan/app@sha256:manifest"] },
+  ];
+  await using engine = await FakeEngineSocket.serve((_, response) =>
+    response.end(JSON.stringify(rows)),
+  );
+  const images = new EngineImages(engine.client);
+  const { marked, shared } = await images.list();
+  assert.deepEqual([...marked], ["sha256:a", "sha256:b", "sha256:c"]);
+  assert.deepEqual([...shared], ["sha256:b", "sha256:c"]);
+  rows = [{ Id: "sha256:local", RepoTags: ["app:latest"] }];
+  assert.deepEqual([...(await images.list()).all], ["sha256:local", "sha256:b"]);
+});
+
+test("an archive that ends with the Engine's error is rejected", async () => {
+  await using engine = await FakeEngineSocket.serve((request, response) => {
+    if (request.url?.endsWith("/get") !== true) return response.end(JSON.stringify(BUILT));
+    return response.end(Buffer.concat([Buffer.alloc(1024), Buffer.from('{"error":"gone"}')]));
+  });
+  const archive = await new EngineImages(engine.client).save(BUILT.Id, AbortSignal.any([]));
+  await assert.rejects(buffer(archive?.stream ?? Readable.from([])), /incomplete/);
+});

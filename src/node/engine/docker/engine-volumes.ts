@@ -1,0 +1,47 @@
+/** The Engine's named volumes that only this host has. */
+
+import { present } from "../../../base/data/defined.ts";
+import { NotFoundError } from "../../../base/errors.ts";
+import { isShared } from "../../../shared/cluster/tasks/failover.ts";
+import { decoder, labels, list, object, text } from "../../../shared/docker/fields.ts";
+import type { EngineVolume, VolumeNames } from "../engine.ts";
+import type { EngineClient } from "./engine-client.ts";
+
+const MEMORY_TYPES: ReadonlySet<string> = new Set(["tmpfs", "ramfs"]);
+
+const decodeVolumes = decoder(
+  object({ Volumes: list(object({ Name: text, Driver: text, Options: labels })) }),
+);
+
+/** Engines before 23.0 mark an anonymous volume only by its name. */
+export function isAnonymous(name: string): boolean {
+  return /^[0-9a-f]{64}$/.test(name);
+}
+
+/** The sorted names in the answer to `GET /volumes`. */
+export function localVolumesOf(answer: unknown): VolumeNames {
+  const local = decodeVolumes(answer).Volumes.filter(
+    ({ Name, Driver: name, Options: options }) =>
+      !isAnonymous(Name) && !isShared({ volumeOptions: { driverConfig: { name, options } } }),
+  );
+  const inMemory = local.filter(({ Options }) => MEMORY_TYPES.has(Options["type"] ?? ""));
+  const namesOf = (volumes: typeof local) => volumes.map(({ Name }) => Name).sort();
+  return { localVolumes: namesOf(local), ...present({ memoryVolumes: namesOf(inMemory) }) };
+}
+
+const decodeVolume = decoder(object({ Driver: text, Options: labels, Labels: labels }));
+
+export async function inspectVolume(
+  client: EngineClient,
+  name: string,
+): Promise<EngineVolume | undefined> {
+  try {
+    const { Driver, Options, Labels } = decodeVolume(
+      await client.call("GET", `/volumes/${encodeURIComponent(name)}`),
+    );
+    return { driver: Driver, options: Options, labels: Labels };
+  } catch (error) {
+    if (error instanceof NotFoundError) return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,28 @@
+/** The Engine's images, for copies between nodes. */
+import type { PinnedImage } from "../../shared/cluster/objects.ts";
+import type { ImageSource } from "../../shared/protocol/image-transfer.ts";
+
+export interface ImageStore extends ImageSource {
+  /** The image with this name. Undefined if the Engine lacks it. */
+  named(name: string): Promise<PinnedImage | undefined>;
+  /** The Engine's own ID of an image of the cluster. Undefined if it lacks the image. */
+  find(imageID: string): Promise<string | undefined>;
+  /** Loads an image. Rejects if the archive has another one. Never changes a tag of the user. */
+  load(image: PinnedImage, archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void>;
+  /** Notes that the Engine's image `localID` is the cluster's image `imageID`. */
+  recognize(imageID: string, localID: string): void;
+  /** Removes Weft's mark, and with it an image without a name of the user. Rejects while containers prevent that. */
+  release(imageID: string): Promise<void>;
+  list(): Promise<ImageList>;
+  /** Calls `onChange` when images or tags come and go. Ends when the Engine does. */
+  watch(onChange: () => void, signal: AbortSignal): Promise<void>;
+}
+
+/** Images by their IDs in the cluster. */
+export interface ImageList {
+  readonly all: ReadonlySet<string>;
+  /** The images with Weft's mark. */
+  readonly marked: ReadonlySet<string>;
+  /** The marked images that also have a name of the user. */
+  readonly shared: ReadonlySet<string>;
+}
