@@ -370,8 +370,8 @@ test("a mark beside a tag of the user is removed, and the image stays", async (t
 test("another node writes the second archive if the first choice cannot", async (t) => {
   const { n1, passLeaderTime, settle, broker, archivers } = await cluster(t, "n3");
   n1.load = () => Promise.reject(new Error("no space left on device"));
-  await settle(() => broker.providers.isKeeper("n1", IMAGE.id) && archivers() === "n3");
-  while (!broker.providers.isKeeper("n2", IMAGE.id)) await passLeaderTime(10_000);
+  await settle(() => broker.providers.isAskedToArchive("n1", IMAGE.id) && archivers() === "n3");
+  while (!broker.providers.isAskedToArchive("n2", IMAGE.id)) await passLeaderTime(10_000);
   await settle(() => archivers() === "n2 n3");
 });
 

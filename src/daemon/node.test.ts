@@ -11,7 +11,7 @@ import { makeLink } from "../kernel/routes/testing/host-objects.ts";
 import { thisHost } from "../kernel/routes/this-host.ts";
 import type { InitRequest, JoinRequest } from "./api/request/backend.ts";
 import type { NodeComponents } from "./life/node-life.ts";
-import { type NodeState, NodeStateFile } from "./life/node-state.ts";
+import { type SavedState, SavedStateFile } from "./life/saved-state.ts";
 import { WeftNode } from "./node.ts";
 import { WITHOUT_API } from "./testing/lone-parts.ts";
 import { LoopbackCluster } from "./testing/loopback-cluster.ts";
@@ -19,8 +19,8 @@ import { LoopbackCluster } from "./testing/loopback-cluster.ts";
 test("a node of an earlier version notes at its start which interface its address is of", async (t) => {
   const dataDir = mkdtempSync(join(os.tmpdir(), "weft-node-"));
   t.after(() => rmSync(dataDir, { recursive: true }));
-  const file = new NodeStateFile(dataDir);
-  const state: NodeState = {
+  const file = new SavedStateFile(dataDir);
+  const state: SavedState = {
     nodeID: "n",
     role: "worker",
     managers: ["192.168.99.100:2377"],
@@ -40,8 +40,8 @@ test("a node of an earlier version notes at its start which interface its addres
 test("a node with a store of a later version is refused, and nothing is written", async (t) => {
   const dataDir = mkdtempSync(join(os.tmpdir(), "weft-node-"));
   t.after(() => rmSync(dataDir, { recursive: true }));
-  const file = new NodeStateFile(dataDir);
-  const state: NodeState = {
+  const file = new SavedStateFile(dataDir);
+  const state: SavedState = {
     nodeID: "n",
     role: "manager",
     managers: ["127.0.0.1:2377"],
@@ -65,7 +65,7 @@ test("a copy of a manager that runs does not start beside it, and replaces it on
   const dataDir = join(cluster.directory, "manager");
   const advertiseAddr = cluster.addr;
   const { nodeID } = cluster.certificates.identity;
-  new NodeStateFile(dataDir).write({
+  new SavedStateFile(dataDir).write({
     nodeID,
     role: "manager",
     managers: ["127.0.0.1:2377"],
@@ -89,7 +89,7 @@ test("a copy of a manager that runs does not start beside it, and replaces it on
 test("a member that could not continue does not join another cluster, because it would lose its own", async (t) => {
   const dataDir = mkdtempSync(join(os.tmpdir(), "weft-node-"));
   t.after(() => rmSync(dataDir, { recursive: true }));
-  new NodeStateFile(dataDir).write({
+  new SavedStateFile(dataDir).write({
     nodeID: "n",
     role: "manager",
     managers: ["127.0.0.1:2377"],

@@ -11,7 +11,7 @@ import { openStore } from "../manager/store/open-store.ts";
 const MAIN = new URL("../commands/cli/main.ts", import.meta.url).pathname;
 const STORE = new URL("../manager/store/open-store.ts", import.meta.url).href;
 const LOCK = new URL("../base/disk/lock.ts", import.meta.url).href;
-const STATE = new URL("./life/node-state.ts", import.meta.url).href;
+const STATE = new URL("./life/saved-state.ts", import.meta.url).href;
 
 /** Runs Node.js with a read-only view of the directory. */
 function withReadOnly(directory: string, args: readonly string[]) {

@@ -15,7 +15,7 @@ import { NameStore } from "../node/keeper/dns/name-store.ts";
 import { loadState } from "../node/keeper/state-file.ts";
 import { certificatesDirectory } from "../shared/certificates/join.ts";
 import { NodeCertificates } from "../shared/certificates/node-certificates.ts";
-import { NodeStateFile } from "./life/node-state.ts";
+import { SavedStateFile } from "./life/saved-state.ts";
 
 /** One directory for each commit that wrote other formats (docs/internals/hacking.md). */
 const RECORDED = new URL("recorded/", import.meta.url).pathname;
@@ -38,7 +38,7 @@ for (const [commit, expected] of Object.entries(CONTENTS)) {
     const logged: string[] = [];
     const log = createLogger({ level: "warn", write: (line) => void logged.push(line) });
 
-    const node = new NodeStateFile(dataDir).read();
+    const node = new SavedStateFile(dataDir).read();
     assert.equal(node?.role, "manager");
     const { nodeID } = node;
     const certificates = NodeCertificates.load(certificatesDirectory(dataDir));

@@ -47,7 +47,7 @@ export async function run(argv: readonly string[], options: RunOptions = {}): Pr
     isLate = true;
     if (child.pid !== undefined) killTree(child.pid);
   }, deadlineMs);
-  if (!hasEnded(child)) await once(child, "exit");
+  if (!hasExited(child)) await once(child, "exit");
   clearTimeout(deadline);
   const output = files.output();
   if (!isLate) return { code: exitStatus(child.exitCode, child.signalCode), ...output };
@@ -93,7 +93,7 @@ export class Service {
         this.#running = false;
         resolve(exitStatus(code, signal));
       };
-      if (hasEnded(child)) ended(child.exitCode, child.signalCode);
+      if (hasExited(child)) ended(child.exitCode, child.signalCode);
       else child.once("exit", ended);
     });
   }
@@ -106,8 +106,8 @@ export class Service {
     child.unref();
     const { ready, logFile } = options;
     if (ready !== undefined) {
-      const isSettled = () => hasEnded(child) || ready.test(readFileSync(logFile, "utf8"));
-      await until(isSettled, { what: `${ready} in ${logFile}`, intervalMs: 5 });
+      const isReadyOrExited = () => hasExited(child) || ready.test(readFileSync(logFile, "utf8"));
+      await until(isReadyOrExited, { what: `${ready} in ${logFile}`, intervalMs: 5 });
     }
     const pid = options.forks === true ? await forkedPid(child) : child.pid;
     return new Service(argv, child, pid ?? 0, logFile);
@@ -205,7 +205,7 @@ const FORK_POLLS_MAX = 5_000;
 
 async function forkedPid(child: ChildProcess): Promise<number | undefined> {
   for (let poll = 0; poll < FORK_POLLS_MAX; poll++) {
-    if (hasEnded(child)) return undefined;
+    if (hasExited(child)) return undefined;
     // Earlier children may have ended without being collected.
     const pid = childrenOf(child.pid).at(-1);
     if (pid !== undefined) return pid;
@@ -214,7 +214,7 @@ async function forkedPid(child: ChildProcess): Promise<number | undefined> {
   throw new LabError(`${child.spawnfile} (process ${child.pid}) started no child process`);
 }
 
-function hasEnded({ exitCode, signalCode }: ChildProcess): boolean {
+function hasExited({ exitCode, signalCode }: ChildProcess): boolean {
   return exitCode !== null || signalCode !== null;
 }
 

@@ -14,7 +14,7 @@ const ARCHITECTURES = new Map([
   ["aarch64", "aarch64"],
 ]);
 
-export function isJob(service: Section, awaited: Awaited): boolean {
+export function becomesJob(service: Section, awaited: Awaited): boolean {
   return (
     service.section("deploy").text("mode")?.endsWith("-job") === true || awaited === "completion"
   );
@@ -24,7 +24,7 @@ export function isJob(service: Section, awaited: Awaited): boolean {
 export function deployOf(service: Section, awaited: Awaited, cli: DockerCli): Json {
   const deploy = service.section("deploy");
   const given = deploy.text("mode") ?? "replicated";
-  const runsOnce = isJob(service, awaited);
+  const runsOnce = becomesJob(service, awaited);
   const mode = given.replace(/-job$/, "") + (runsOnce && cli.has("jobs") ? "-job" : "");
   if (runsOnce && !cli.has("jobs")) {
     const text = `With this CLI it is a service that runs once, and again when it changes. ${cli.advice("jobs")} to get a job`;

@@ -16,7 +16,7 @@ interface User {
   readonly volumes: ReadonlySet<string>;
 }
 
-export function isLocal(volume: Section): boolean {
+export function isLocalDefinition(volume: Section): boolean {
   const driverConfig = { name: volume.text("driver"), options: volume.mapping("driver_opts") };
   return !isShared({ volumeOptions: { driverConfig } });
 }
@@ -38,7 +38,7 @@ function volumesOf({ volumes }: Project, service: Section): ReadonlySet<string> 
   const names = service.list("volumes").flatMap((mount) => {
     const key = mount.text("type") === "volume" ? mount.text("source") : undefined;
     const volume = volumes.get(key ?? "");
-    return key !== undefined && volume !== undefined && isLocal(volume)
+    return key !== undefined && volume !== undefined && isLocalDefinition(volume)
       ? [volume.text("name") ?? key]
       : [];
   });

@@ -4,7 +4,7 @@ import { InvalidParameterError } from "../../base/errors.ts";
 import { parseSize } from "../../shared/cluster/labels/container-values.ts";
 import type { DockerCli } from "./docker-cli.ts";
 import { asTemplate, withTemplates } from "./escapes.ts";
-import { isLocal } from "./local-volumes.ts";
+import { isLocalDefinition } from "./local-volumes.ts";
 import { ownName } from "./project.ts";
 import { compact, type Section } from "./section.ts";
 
@@ -129,7 +129,7 @@ function sizeOf(option: string): number | undefined {
 
 export function volumeOf(project: string, key: string, volume: Section): Json {
   const name = ownName(project, key, volume);
-  if (isLocal(volume)) {
+  if (isLocalDefinition(volume)) {
     volume.noteWhole(
       "The volume lies on one node. Its tasks wait while that node is away or drained",
     );

@@ -5,7 +5,7 @@ import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import type { Labels } from "../../shared/cluster/objects.ts";
 import { adviceFor } from "./advice.ts";
 import { containerLabels } from "./container-options.ts";
-import { deployOf, isJob } from "./deploy.ts";
+import { becomesJob, deployOf } from "./deploy.ts";
 import { asVariable, withTemplates } from "./escapes.ts";
 import { healthcheckOf } from "./health-check.ts";
 import { hostnameOf } from "./host-names.ts";
@@ -48,7 +48,7 @@ export function serviceOf(project: Project, service: Section, init: ServiceInit)
   const after = namesToAwait(project, service);
   const awaited = awaitedOf(project, key);
   const deploy = deployOf(service, awaited, cli);
-  if (!isJob(service, awaited)) examineRestart(project, key, service, init.hostsInUse);
+  if (!becomesJob(service, awaited)) examineRestart(project, key, service, init.hostsInUse);
   const isRestarted = recordOf(deploy["restart_policy"])["condition"] !== "none";
   return compact({
     image: imageOf(project, key, service),

@@ -105,10 +105,10 @@ async function runningSwarm(request: StartRequest): Promise<EngineClient | undef
   });
   const { LocalNodeState, NodeID, ControlAvailable } = decodeInfo(info).Swarm;
   // After 'weft docker-socket cluster', the same address reaches Weft.
-  const hasLeft = LocalNodeState === "inactive" || nodes.some(({ ID }) => ID === NodeID);
-  if (ControlAvailable && !hasLeft) return source;
+  const isOutsideSwarm = LocalNodeState === "inactive" || nodes.some(({ ID }) => ID === NodeID);
+  if (ControlAvailable && !isOutsideSwarm) return source;
   if (ended) return undefined;
-  if (!hasLeft) throw new InvalidParameterError(NAME_THE_SWARM);
+  if (!isOutsideSwarm) throw new InvalidParameterError(NAME_THE_SWARM);
   const left = expectedHostnames(decodeSwarm(await weft.call("GET", "/swarm")).Spec.Labels);
   if (left.length === 0) return undefined;
   throw new ConflictError(

@@ -275,9 +275,9 @@ function addressRefusals(
   const refused = steps.flatMap((step) => {
     if (!("address" in step)) return [];
     const { host, address } = step;
-    const isUsable = address !== "" && !taken.has(address);
+    const hasOwnAddress = address !== "" && !taken.has(address);
     taken.add(address);
-    return isUsable ? [] : [{ host, address }];
+    return hasOwnAddress ? [] : [{ host, address }];
   });
   if (refused.length === 0) return [];
   const problems = refused.flatMap(({ host, address }) => {

@@ -1,6 +1,6 @@
 /** Adds the log lines of `weft why` to the overview, which lacks them because workers may read it. */
 import type { WhyAnswer } from "../../daemon/api/weft/reports/why-answer.ts";
-import { plainText } from "./task-log.ts";
+import { plainLogLine } from "./task-log.ts";
 import type { UIService } from "./ui-state.ts";
 
 export async function withOutputs(
@@ -17,7 +17,7 @@ export async function withOutputs(
       const { Output } =
         explained.get(service.ID)?.find(({ Problem }) => Problem === cause.Problem) ?? {};
       return Output
-        ? { ...cause, Output: { Of: Output.Of, Lines: Output.Lines.map(plainText) } }
+        ? { ...cause, Output: { Of: Output.Of, Lines: Output.Lines.map(plainLogLine) } }
         : cause;
     }),
   }));

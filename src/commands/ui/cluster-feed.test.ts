@@ -45,27 +45,27 @@ test("the daemon is asked once a second for all pages together, and not at all w
 });
 
 test("a daemon that does not answer is reported, and asked again", async () => {
-  let isAway = true;
+  let isRefusing = true;
   const { clock, feed } = feedOf(() => {
-    if (isAway) throw new Error("connection refused");
+    if (isRefusing) throw new Error("connection refused");
     return {};
   });
   const seen: FeedMessage[] = [];
   feed.follow((message) => message.kind === "usage" || seen.push(message));
   await turn();
   assert.deepEqual(seen, [{ kind: "problem", message: "connection refused" }]);
-  isAway = false;
+  isRefusing = false;
   clock.advance(1_000);
   await turn();
   assert.equal(seen.at(-1)?.kind, "state");
 });
 
 test("a page that opens while the daemon is away learns at once that the state is outdated", async () => {
-  let isAway = false;
-  const { clock, feed } = feedOf(() => (isAway ? assert.fail("connection refused") : {}));
+  let isRefusing = false;
+  const { clock, feed } = feedOf(() => (isRefusing ? assert.fail("connection refused") : {}));
   feed.follow(() => {});
   await turn();
-  isAway = true;
+  isRefusing = true;
   clock.advance(1_000);
   await turn();
   const kinds: string[] = [];
@@ -74,9 +74,9 @@ test("a page that opens while the daemon is away learns at once that the state i
 });
 
 test("CPU and memory are measured every five seconds while a page is open, and a failure leaves no figure", async () => {
-  let isAway = false;
+  let isRefusing = false;
   const Services = [{ ID: "web", CPUPercent: 7 }] as never;
-  const { clock, measured, feed } = feedOf(() => (isAway ? assert.fail("away") : { Services }));
+  const { clock, measured, feed } = feedOf(() => (isRefusing ? assert.fail("away") : { Services }));
   const seen: unknown[] = [];
   const unfollow = feed.follow((message) => {
     if (message.kind !== "usage") return;
@@ -84,7 +84,7 @@ test("CPU and memory are measured every five seconds while a page is open, and a
   });
   for (let second = 0; second < 20; second++) {
     await turn();
-    isAway = true;
+    isRefusing = true;
     if (second === 7) unfollow();
     clock.advance(1_000);
   }

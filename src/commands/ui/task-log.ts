@@ -90,15 +90,15 @@ function lineOf({ stream, data }: LogFrame): LogLine {
   if (time !== undefined) {
     const rest = whole.slice(time.length + 1);
     const [details = "", taskID] = DETAILS.exec(rest) ?? [];
-    return { stream, time, text: plainText(rest.slice(details.length)), ...defined({ taskID }) };
+    return { stream, time, text: plainLogLine(rest.slice(details.length)), ...defined({ taskID }) };
   }
   // The daemon's own errors have no timestamp, and neither have the later parts of a terminal's long line.
   const isError = whole.startsWith("Error grabbing logs: ");
-  return { stream: isError ? "system" : stream, time: "", text: plainText(whole) };
+  return { stream: isError ? "system" : stream, time: "", text: plainLogLine(whole) };
 }
 
 /** Removes colours, control characters, and the marks that reverse the direction of text. */
-export function plainText(raw: string): string {
+export function plainLogLine(raw: string): string {
   const line = raw.trimEnd();
   const kept = stripVTControlCharacters(line.slice(0, LINE_CHARACTERS_MAX));
   const text = kept.replaceAll(/(?!\t)[\p{Cc}\p{Bidi_Control}]/gu, " ");

@@ -10,17 +10,17 @@ import { withPort } from "../../base/net/host-port.ts";
 import { isWithin } from "../../base/net/ip-address.ts";
 import { type InterfaceAddress, type Interfaces } from "../../node/keeper/own-interfaces.ts";
 import { reachableAddress } from "../../shared/cluster/networks/cidr6.ts";
-import type { NodeState } from "../life/node-state.ts";
+import type { SavedState } from "../life/saved-state.ts";
 
 export const DEFAULT_MANAGER_PORT = 2377;
 
-export interface HostPort {
+export interface HostAndPort {
   readonly host: string;
   readonly port: number;
 }
 
 /** Splits "address", "address:port" or "interface:port"; an IPv6 address with a port stands in brackets. */
-export function parseHostPort(text: string, defaultPort: number): HostPort {
+export function parseHostPort(text: string, defaultPort: number): HostAndPort {
   if (isIPv6(text)) return { host: text, port: defaultPort };
   const match = /^(?:\[(?<ipv6>[^\]]*)\]|(?<host>[^:]*))(?::(?<port>\d+))?$/.exec(text);
   const { ipv6, host = "", port } = match?.groups ?? {};
@@ -60,7 +60,7 @@ export function resolveListenAddr(listenAddr: string, interfaces: Interfaces): s
 export function listenFieldsOf(
   advertiseAddr: string,
   wanted: string,
-): Pick<NodeState, "listenAddr" | "managers"> {
+): Pick<SavedState, "listenAddr" | "managers"> {
   const { host, port } = parseHostPort(wanted, DEFAULT_MANAGER_PORT);
   const isReachedByIPv6 = isIPv6(parseHostPort(advertiseAddr, DEFAULT_MANAGER_PORT).host);
   const listenAddr =
@@ -152,10 +152,10 @@ export function resolveDataPathAddr(
 ): string | undefined {
   if (dataPathAddr === "") return undefined;
   const isAddress = isIP(dataPathAddr) !== 0;
-  const isUsable = isAddress
+  const isValidHost = isAddress
     ? !isAny(dataPathAddr) && reachableAddress(dataPathAddr) !== undefined
     : infosOf(dataPathAddr, interfaces) !== undefined;
-  if (!isUsable)
+  if (!isValidHost)
     throw new InvalidParameterError(
       "data path address must be a non-zero IP address or network interface (without a port number)",
     );
@@ -167,7 +167,7 @@ export function resolveDataPathAddr(
  * node's main address.
  */
 export function dataPathAddrNow(
-  { dataPathAddr, dataPathInterface }: Pick<NodeState, "dataPathAddr" | "dataPathInterface">,
+  { dataPathAddr, dataPathInterface }: Pick<SavedState, "dataPathAddr" | "dataPathInterface">,
   interfaces: Interfaces,
 ): string | undefined {
   if (dataPathAddr === undefined || dataPathInterface === undefined) return dataPathAddr;

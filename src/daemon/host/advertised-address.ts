@@ -4,7 +4,7 @@ import { defined } from "../../base/data/defined.ts";
 import { withPort } from "../../base/net/host-port.ts";
 import type { NodeNAT } from "../../node/datapath/index.ts";
 import { ownInterfaces } from "../../node/keeper/own-interfaces.ts";
-import type { NodeState } from "../life/node-state.ts";
+import type { SavedState } from "../life/saved-state.ts";
 import {
   DEFAULT_MANAGER_PORT,
   interfaceOf,
@@ -20,8 +20,8 @@ import {
 export function addressFieldsOf(
   advertiseAddr: string,
   dataPathAddr: string | undefined,
-): Pick<NodeState, "advertiseAddr" | "advertiseInterface" | "dataPathAddr" | "dataPathInterface"> {
-  const host = hostOf(advertiseAddr);
+): Pick<SavedState, "advertiseAddr" | "advertiseInterface" | "dataPathAddr" | "dataPathInterface"> {
+  const host = advertisedHostOf(advertiseAddr);
   const interfaces = ownInterfaces();
   const fields = {
     advertiseAddr,
@@ -36,7 +36,7 @@ export function addressFieldsOf(
  * Undefined if an interface has had the tunnels' address. If that address is missing, the host has lost it, and no router
  * translates it.
  */
-export function natOf(state: NodeState): NodeNAT | undefined {
+export function natOf(state: SavedState): NodeNAT | undefined {
   if (state.dataPathAddr !== undefined)
     return state.dataPathInterface === undefined ? {} : undefined;
   if (state.advertiseInterface !== undefined) return undefined;
@@ -44,13 +44,13 @@ export function natOf(state: NodeState): NodeNAT | undefined {
 }
 
 /** The address of `--listen-addr`. Undefined for all addresses. */
-export function listenHostOf({ listenAddr }: NodeState): string | undefined {
-  const host = hostOf(listenAddr);
+export function listenHostOf({ listenAddr }: SavedState): string | undefined {
+  const host = advertisedHostOf(listenAddr);
   return isAny(host) ? undefined : host;
 }
 
 /** The address without its port. Empty if there is none. */
-export function hostOf(advertiseAddr: string): string {
+export function advertisedHostOf(advertiseAddr: string): string {
   return parseHostPort(advertiseAddr, DEFAULT_MANAGER_PORT).host;
 }
 
@@ -69,11 +69,11 @@ export function joinAddress(advertiseAddr: string): string {
  * that the managers sent last.
  */
 export function addressProblem(
-  { advertiseAddr, advertiseInterface }: Pick<NodeState, "advertiseAddr" | "advertiseInterface">,
+  { advertiseAddr, advertiseInterface }: Pick<SavedState, "advertiseAddr" | "advertiseInterface">,
   { hasSession, knownAt }: { readonly hasSession: boolean; readonly knownAt: string | undefined },
   interfaces = ownInterfaces,
 ): string {
-  const host = hostOf(advertiseAddr);
+  const host = advertisedHostOf(advertiseAddr);
   const isGone = (address: string) => interfaceOf(address, interfaces()) === undefined;
   if (advertiseInterface !== undefined && isGone(host)) {
     return (

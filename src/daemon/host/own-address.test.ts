@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { hostOf, withPort } from "../../base/net/host-port.ts";
 import { FakeClock } from "../../base/testing/fake-clock.ts";
 import { type InterfaceAddress } from "../../node/keeper/own-interfaces.ts";
-import type { NodeState } from "../life/node-state.ts";
+import type { SavedState } from "../life/saved-state.ts";
 import { OwnAddress } from "./own-address.ts";
 
 const [OLD, NEW, FLOATING] = ["192.0.2.1/24", "192.0.2.9/24", "192.0.2.50/24"];
@@ -19,7 +19,7 @@ function hostWith(first: readonly string[], learned: readonly string[] = []) {
   const read = () => ({ interfaces: { eth0 }, ...marks });
   let own = new OwnAddress(clock, read);
   const addr = withPort(plain(first[0] ?? ""), 2377);
-  const state: NodeState = {
+  const state: SavedState = {
     nodeID: "n",
     role: "manager",
     managers: [addr],

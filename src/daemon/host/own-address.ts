@@ -13,7 +13,7 @@ import {
   type Interfaces,
   ownInterfaces,
 } from "../../node/keeper/own-interfaces.ts";
-import type { NodeState } from "../life/node-state.ts";
+import type { SavedState } from "../life/saved-state.ts";
 import { addressesOf, addressNow, ownManagerAddr } from "./addresses.ts";
 import { type IPv6Marks, marksOf } from "./passing-addresses.ts";
 
@@ -42,7 +42,7 @@ export class OwnAddress {
   }
 
   /** The state for the host's present addresses. The same object if nothing has changed. */
-  follow(state: NodeState): NodeState {
+  follow(state: SavedState): SavedState {
     const now = this.#clock.monotonic();
     const addedAt = this.#addedAt;
     const recent = [...(addedAt ?? [])].filter(([, at]) => now - at <= OVERLAP_MS_MAX);
@@ -55,12 +55,12 @@ export class OwnAddress {
 }
 
 /** The address at which others reach this node now, if it advertises one. */
-export function advertisedHost(state: NodeState): string {
+export function advertisedHost(state: SavedState): string {
   return hostOf(followed(state, readHostAddresses(), new Set()).advertiseAddr);
 }
 
 /** The state with this advertised address. A node that listens only at its address listens at the new one. */
-export function movedTo(state: NodeState, host: string): NodeState {
+export function movedTo(state: SavedState, host: string): SavedState {
   const moved = { ...state, advertiseAddr: elsewhere(state.advertiseAddr, host) };
   if (hostOf(state.listenAddr) !== hostOf(state.advertiseAddr)) return moved;
   const listenAddr = elsewhere(state.listenAddr, host);
@@ -69,7 +69,7 @@ export function movedTo(state: NodeState, host: string): NodeState {
 }
 
 /** `recent` has the addresses that were added within OVERLAP_MS_MAX. */
-function followed(state: NodeState, host: HostAddresses, recent: ReadonlySet<string>): NodeState {
+function followed(state: SavedState, host: HostAddresses, recent: ReadonlySet<string>): SavedState {
   const { advertiseInterface: name, floatingAddrs = [], advertiseHasNetwork } = state;
   if (name === undefined) return state;
   const before = hostOf(state.advertiseAddr);

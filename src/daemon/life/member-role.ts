@@ -49,7 +49,7 @@ import type { Plugins } from "../../shared/plugins/plugins.ts";
 import type { TaskAccess } from "../../shared/protocol/assignment.ts";
 import { IMAGE_PROTOCOL } from "../../shared/protocol/image-transfer.ts";
 import { certificateFamilies } from "../certificate-metrics.ts";
-import { rememberedManagers } from "./node-state.ts";
+import { rememberedManagers } from "./saved-state.ts";
 
 /**
  * The nodes connect to a returned manager, or to the next leader, within this time, multiplied by the number of members.
@@ -274,7 +274,7 @@ export class MemberRole implements Startable {
             if (!isConnected) return this.#search.start();
             this.#search.stop();
             this.#firstSession.resolve();
-            this.#diagnosis.tell();
+            this.#diagnosis.reportAll();
           },
         },
       );

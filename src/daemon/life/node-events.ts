@@ -10,9 +10,9 @@ import { etcdDirectory } from "../../manager/etcd/store-backend-file.ts";
 import type { NodeRole } from "../../shared/cluster/objects.ts";
 import { movedTo } from "../host/own-address.ts";
 import type { NodeRunner } from "./node-runner.ts";
-import { type NodeState, rememberedManagers } from "./node-state.ts";
 import { becomeManager, becomeWorker } from "./role-change.ts";
 import type { KnownManager, NodeEvents, RunningNode } from "./running-node.ts";
+import { rememberedManagers, type SavedState } from "./saved-state.ts";
 
 /** The pause after a failed change of the role. The attempt may have restarted this node's components. */
 const ROLE_RETRY_MS = 5_000;
@@ -56,7 +56,7 @@ export class NodeEventHandler implements NodeEvents {
     }
   }
 
-  onAddress(running: RunningNode, before: NodeState): void {
+  onAddress(running: RunningNode, before: SavedState): void {
     if (this.#runner.running !== running) return;
     const { file } = this.#runner;
     const { advertiseAddr, advertiseHasNetwork, floatingAddrs, listenAddr } = running.state;

@@ -20,7 +20,7 @@ import { createCluster } from "./new-cluster.ts";
 import { NodeEventHandler } from "./node-events.ts";
 import { type NodeComponents, NodeLife } from "./node-life.ts";
 import { NodeRunner } from "./node-runner.ts";
-import { NodeStateFile } from "./node-state.ts";
+import { SavedStateFile } from "./saved-state.ts";
 
 test("a manager whose port is in use when it is unlocked stays locked, and can be unlocked later", async (t) => {
   const { components, dataDir, port, unlockKey } = await storedManager(t, { isLocked: true });
@@ -170,7 +170,7 @@ async function storedManager(t: TestContext, { isLocked = false } = {}) {
   }
   await store.close();
   const { nodeID } = certificates.identity;
-  new NodeStateFile(dataDir).write({
+  new SavedStateFile(dataDir).write({
     nodeID,
     role: "manager",
     managers: [addr],

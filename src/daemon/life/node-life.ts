@@ -12,15 +12,15 @@ import { ownInterfaces } from "../../node/keeper/own-interfaces.ts";
 import { joinCluster, keepJoinKey } from "../../shared/certificates/join.ts";
 import type { InitRequest, JoinRequest, ReconnectRequest } from "../api/request/backend.ts";
 import { DEFAULT_MANAGER_PORT, parseHostPort } from "../host/addresses.ts";
-import { hostOf } from "../host/advertised-address.ts";
+import { advertisedHostOf } from "../host/advertised-address.ts";
 import { callAnyManager } from "../manager/manager-calls.ts";
 import { NodeEventHandler } from "./node-events.ts";
 import { NodeRunner, type RunnerComponents } from "./node-runner.ts";
-import type { NodeState } from "./node-state.ts";
 import { reconnect } from "./reconnect.ts";
 import { stateAnew, stateOfInit, stateOfJoin } from "./requested-state.ts";
 import { becomeManager, releaseManager } from "./role-change.ts";
 import type { NodeInit, RunningNode } from "./running-node.ts";
+import type { SavedState } from "./saved-state.ts";
 
 export interface NodeComponents extends RunnerComponents {
   /** Throws when this host cannot be part of a Weft cluster: its Engine is in swarm mode itself, for one. */
@@ -183,12 +183,12 @@ export class NodeLife implements Startable {
       // A token from a file that was saved on Windows has a line end.
       token: request.joinToken.trim(),
       availability: request.availability,
-      advertiseAddr: hostOf(state.advertiseAddr),
+      advertiseAddr: advertisedHostOf(state.advertiseAddr),
       hostRoutes: readHostRoutes(),
       managerPort: parseHostPort(state.listenAddr, DEFAULT_MANAGER_PORT).port,
     });
     const { nodeID, role } = certificates.identity;
-    const member: NodeState = { nodeID, role, ...state };
+    const member: SavedState = { nodeID, role, ...state };
     const isManager = role === "manager";
     try {
       await this.#orNoMember(() =>
@@ -226,7 +226,7 @@ export class NodeLife implements Startable {
    * `swarm init --force-new-cluster`: this manager continues alone, with all objects of the cluster. If the manager
    * cannot listen at the request's addresses, it continues as before.
    */
-  async #beginAnew(request: InitRequest, before: NodeState): Promise<string> {
+  async #beginAnew(request: InitRequest, before: SavedState): Promise<string> {
     const state = stateAnew(request, before);
     try {
       await this.#runner.restart(state, true);
@@ -250,9 +250,9 @@ export class NodeLife implements Startable {
     await this.#components.checkHost();
   }
 
-  async #rebuiltState(): Promise<NodeState | undefined> {
+  async #rebuiltState(): Promise<SavedState | undefined> {
     const module = await this.#storedClusterModule();
-    return await module?.rebuildNodeState({ ...this.#components, dataDir: this.#dataDir });
+    return await module?.rebuildSavedState({ ...this.#components, dataDir: this.#dataDir });
   }
 
   /** Undefined without a store. Loaded on demand: it imports the CA, which a worker does not need in memory. */

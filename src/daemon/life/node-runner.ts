@@ -23,13 +23,13 @@ import type { ManagerComponents } from "../manager/manager-role.ts";
 import { removeUnfinishedBackups } from "../recovery/backup-directory.ts";
 import { removeReplaced } from "../recovery/repair-replica.ts";
 import type { MemberComponents } from "./member-role.ts";
-import { type NodeState, NodeStateFile, noClusterMessage, RESET_ADVICE } from "./node-state.ts";
 import {
   type ManagerBeginning,
   type NodeEvents,
   type NodeInit,
   RunningNode,
 } from "./running-node.ts";
+import { noClusterMessage, RESET_ADVICE, type SavedState, SavedStateFile } from "./saved-state.ts";
 import { listeningNow, refuseCopy, withInterface } from "./state-at-start.ts";
 
 /** The pause before another attempt to start a member whose components do not run. */
@@ -38,7 +38,7 @@ const RETRY_MS = 10_000;
 export type RunnerComponents = MemberComponents & ManagerComponents;
 
 export class NodeRunner {
-  readonly file: NodeStateFile;
+  readonly file: SavedStateFile;
   /** The directory of the cluster's store, on a manager. */
   readonly storeDir: string;
   readonly certificatesDir: string;
@@ -65,7 +65,7 @@ export class NodeRunner {
     this.#components = components;
     this.#init = init;
     this.#events = events(this);
-    this.file = new NodeStateFile(dataDir);
+    this.file = new SavedStateFile(dataDir);
     this.storeDir = storeDirectory(dataDir);
     this.certificatesDir = certificatesDirectory(dataDir);
   }
@@ -164,7 +164,7 @@ export class NodeRunner {
   }
 
   /** Stops the components, and starts them with this state. `isAlone`: without the cluster's other managers. */
-  async restart(before: NodeState, isAlone = false): Promise<void> {
+  async restart(before: SavedState, isAlone = false): Promise<void> {
     await this.halt();
     const { dataDir } = this.#init;
     const state = isAlone ? before : this.#withoutLostStore(before);
@@ -194,7 +194,7 @@ export class NodeRunner {
    * a known node.
    */
   async begin(
-    state: NodeState,
+    state: SavedState,
     certificates: NodeCertificates,
     beginning?: ManagerBeginning,
   ): Promise<void> {
@@ -204,7 +204,7 @@ export class NodeRunner {
 
   /** Starts the components. After a failure none of them runs. */
   async run(
-    state: NodeState,
+    state: SavedState,
     certificates: NodeCertificates,
     beginning?: ManagerBeginning,
   ): Promise<void> {
@@ -284,12 +284,12 @@ export class NodeRunner {
    * A manager without etcd's data continues as a worker, for example after an interrupted join. If it still has the role
    * of a manager, the others add it again.
    */
-  #withoutLostStore(state: NodeState): NodeState {
+  #withoutLostStore(state: SavedState): SavedState {
     if (state.role === "worker" || hasEtcdData(etcdDirectory(this.storeDir))) return state;
     const { [state.nodeID]: _, ...others } = new StoreBackendFile(this.storeDir).read() ?? {};
     const managers = Object.values(others);
     if (managers.length === 0) return state;
-    const next: NodeState = { ...state, role: "worker", managers };
+    const next: SavedState = { ...state, role: "worker", managers };
     this.#loadCertificates()?.protect(undefined);
     this.file.write(next);
     this.#keys = undefined;

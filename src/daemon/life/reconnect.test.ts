@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type InterfaceAddress } from "../../node/keeper/own-interfaces.ts";
 import { addressProblem } from "../host/advertised-address.ts";
-import type { NodeState } from "./node-state.ts";
 import { withAddresses } from "./reconnect.ts";
+import type { SavedState } from "./saved-state.ts";
 
 const interfaces = { eth0: [{ address: "192.0.2.9", family: "IPv4" } as InterfaceAddress] };
-const STATE: NodeState = {
+const STATE: SavedState = {
   nodeID: "n",
   role: "manager",
   managers: ["127.0.0.1:2400"],

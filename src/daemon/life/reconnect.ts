@@ -19,8 +19,8 @@ import {
 import { addressFieldsOf } from "../host/advertised-address.ts";
 import { movedTo } from "../host/own-address.ts";
 import type { NodeRunner } from "./node-runner.ts";
-import type { NodeState } from "./node-state.ts";
 import type { KnownManager, RunningNode } from "./running-node.ts";
+import type { SavedState } from "./saved-state.ts";
 import { listeningNow } from "./state-at-start.ts";
 
 /** The time for the named manager to answer. */
@@ -58,11 +58,11 @@ async function findManager({ certificates }: RunningNode, named: string): Promis
 
 /** `present` is the node's address until now. */
 export function withAddresses(
-  before: NodeState,
+  before: SavedState,
   request: Pick<ReconnectRequest, "advertiseAddr" | "dataPathAddr">,
   present: string,
   interfaces = ownInterfaces(),
-): NodeState {
+): SavedState {
   const dataPathAddr =
     resolveDataPathAddr(request.dataPathAddr, interfaces) ?? dataPathAddrNow(before, interfaces);
   if (request.dataPathAddr !== "") checkFamily(dataPathAddr ?? "", before.dataPathAddr ?? present);

@@ -15,11 +15,11 @@ import {
 } from "../host/addresses.ts";
 import { addressFieldsOf, joinAddress } from "../host/advertised-address.ts";
 import { advertisedHost } from "../host/own-address.ts";
-import type { NodeState } from "./node-state.ts";
+import type { SavedState } from "./saved-state.ts";
 
 export interface RequestedState {
   /** The node has no certificate yet, and so no ID. */
-  readonly state: Omit<NodeState, "nodeID" | "role">;
+  readonly state: Omit<SavedState, "nodeID" | "role">;
   /** As the user gave it. The state leaves it out where it is the node's address. */
   readonly dataPathAddr: string;
 }
@@ -48,7 +48,7 @@ export function stateOfJoin(request: JoinRequest): RequestedState {
 }
 
 /** `swarm init --force-new-cluster`: the request can name new addresses for the manager. */
-export function stateAnew(request: InitRequest, before: NodeState): NodeState {
+export function stateAnew(request: InitRequest, before: SavedState): SavedState {
   const interfaces = ownInterfaces();
   const wanted =
     request.listenAddr === ""

@@ -11,8 +11,8 @@ import { addressFieldsOf } from "../host/advertised-address.ts";
 import { advertisedHost } from "../host/own-address.ts";
 import { callAnyManager } from "../manager/manager-calls.ts";
 import type { NodeRunner } from "./node-runner.ts";
-import { type NodeState, rememberedManagers } from "./node-state.ts";
 import type { RunningNode } from "./running-node.ts";
+import { rememberedManagers, type SavedState } from "./saved-state.ts";
 
 /**
  * Joins the managers of the node's cluster. The node already has a manager's certificate. It is a manager on the disk before
@@ -20,7 +20,7 @@ import type { RunningNode } from "./running-node.ts";
  */
 export async function becomeManager(
   runner: NodeRunner,
-  state: NodeState,
+  state: SavedState,
   certificates: NodeCertificates,
 ): Promise<void> {
   const { nodeID, listenAddr, dataPathAddr } = state;
@@ -35,7 +35,7 @@ export async function becomeManager(
   await runner.halt();
   rmSync(etcdDirectory(runner.storeDir), { recursive: true, force: true });
   const advertiseAddr = answer.managers[nodeID] ?? addr;
-  const next: NodeState = {
+  const next: SavedState = {
     nodeID,
     role: "manager",
     ...listenFieldsOf(advertiseAddr, listenAddr),
@@ -50,7 +50,7 @@ export async function becomeWorker(runner: NodeRunner, running: RunningNode): Pr
   const managers = otherManagers(running);
   // The other managers may need this one's vote to remove its member, so this comes before its components stop.
   await releaseManager(running, { isDemoted: true });
-  const next: NodeState = { ...state, role: "worker", managers };
+  const next: SavedState = { ...state, role: "worker", managers };
   // A worker needs no unlock key.
   certificates.protect(undefined);
   runner.file.write(next);

@@ -9,11 +9,16 @@ import type { NodeCertificates } from "../../shared/certificates/node-certificat
 import type { NodeRole } from "../../shared/cluster/objects.ts";
 import type { TaskAccess } from "../../shared/protocol/assignment.ts";
 import type { ImageSource } from "../../shared/protocol/image-transfer.ts";
-import { addressProblem, hostOf, listenHostOf, natOf } from "../host/advertised-address.ts";
+import {
+  addressProblem,
+  advertisedHostOf,
+  listenHostOf,
+  natOf,
+} from "../host/advertised-address.ts";
 import { OwnAddress } from "../host/own-address.ts";
 import type { ManagerComponents, ManagerRole } from "../manager/manager-role.ts";
 import { type MemberComponents, MemberRole } from "./member-role.ts";
-import type { NodeState } from "./node-state.ts";
+import type { SavedState } from "./saved-state.ts";
 
 export interface NodeInit {
   readonly dataDir: string;
@@ -53,7 +58,7 @@ export interface NodeEvents {
   /** The managers' list of all managers. This node reached one at `foundAt`. */
   onManagers(managers: readonly KnownManager[], foundAt: string): void;
   /** The address fields of the running node's state have changed. */
-  onAddress(running: RunningNode, before: NodeState): void;
+  onAddress(running: RunningNode, before: SavedState): void;
   /** The managers do not know this node any more. */
   onRemoved(reason: string): void;
   /** The role that the managers give this node. */
@@ -66,7 +71,7 @@ export interface NodeEvents {
 
 export interface RunningNodeInit extends NodeInit {
   readonly events: NodeEvents;
-  readonly state: NodeState;
+  readonly state: SavedState;
   readonly certificates: NodeCertificates;
   /** Absent on a worker, and on a manager that waits for the unlock key. */
   readonly beginning?: ManagerBeginning | undefined;
@@ -74,7 +79,7 @@ export interface RunningNodeInit extends NodeInit {
 
 export class RunningNode {
   /** Changes when a worker receives other managers' addresses, and when the host's addresses change. */
-  state: NodeState;
+  state: SavedState;
   /** As the managers sent them last. */
   remoteManagers: readonly KnownManager[];
   readonly certificates: NodeCertificates;
@@ -175,7 +180,7 @@ export class RunningNode {
     const before = this.state;
     this.state = this.#ownAddress.follow(before);
     if (this.state !== before) this.#events.onAddress(this, before);
-    return hostOf(this.state.advertiseAddr);
+    return advertisedHostOf(this.state.advertiseAddr);
   }
 
   /** Nodes that this node's gossip has declared dead. */

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { silentLogger } from "../../base/logger.ts";
-import type { NodeState } from "./node-state.ts";
+import type { SavedState } from "./saved-state.ts";
 import { listeningNow } from "./state-at-start.ts";
 
 test("a manager listens in the family that it advertises, whatever 0.4.0 has stored", () => {
   const listening = (advertiseAddr: string) => {
-    const stored = { role: "manager", listenAddr: "0.0.0.0:2377", advertiseAddr } as NodeState;
+    const stored = { role: "manager", listenAddr: "0.0.0.0:2377", advertiseAddr } as SavedState;
     return listeningNow(stored, silentLogger).listenAddr;
   };
   assert.equal(listening("[fd00::1]:2377"), "[::]:2377");

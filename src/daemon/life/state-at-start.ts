@@ -18,7 +18,7 @@ import {
   parseHostPort,
 } from "../host/addresses.ts";
 import { addressFieldsOf } from "../host/advertised-address.ts";
-import type { NodeState, NodeStateFile } from "./node-state.ts";
+import type { SavedState, SavedStateFile } from "./saved-state.ts";
 
 /** The time for another host to answer at this manager's address. It delays the start of a manager that has moved. */
 const COPY_ANSWER_MS = 2_000;
@@ -30,7 +30,7 @@ const COPY_ANSWER_MS = 2_000;
  */
 export async function refuseCopy(
   dataDir: string,
-  { role, nodeID, advertiseAddr }: NodeState,
+  { role, nodeID, advertiseAddr }: SavedState,
   certificates: NodeCertificates | undefined,
 ): Promise<void> {
   const advertised = parseHostPort(advertiseAddr, DEFAULT_MANAGER_PORT);
@@ -54,7 +54,7 @@ export async function refuseCopy(
  * Adds the interface of the node's address, because that interface may get another address later. Earlier versions did
  * not store it.
  */
-export function withInterface(state: NodeState, file: NodeStateFile, log: Logger): NodeState {
+export function withInterface(state: SavedState, file: SavedStateFile, log: Logger): SavedState {
   const { dataPathAddr, ...rest } = state;
   const followed = { ...rest, ...addressFieldsOf(state.advertiseAddr, dataPathAddr) };
   if (isDeepStrictEqual(followed, state)) return state;
@@ -70,7 +70,7 @@ export function withInterface(state: NodeState, file: NodeStateFile, log: Logger
  * Adapts a manager's listen address if the host has lost it. The manager can then start, and users can give it a new
  * address. Version 0.4.0 may also have stored 0.0.0.0 for a manager that advertises IPv6.
  */
-export function listeningNow(state: NodeState, log: Logger): NodeState {
+export function listeningNow(state: SavedState, log: Logger): SavedState {
   const { role, listenAddr: configured } = state;
   const { listenAddr, managers } = listenFieldsOf(
     state.advertiseAddr,

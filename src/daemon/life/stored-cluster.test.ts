@@ -16,7 +16,7 @@ import { WeftNode } from "../node.ts";
 import { WITHOUT_API } from "../testing/lone-parts.ts";
 import { createCluster, type NewClusterRequest } from "./new-cluster.ts";
 import type { NodeComponents } from "./node-life.ts";
-import { rebuildNodeState } from "./stored-cluster.ts";
+import { rebuildSavedState } from "./stored-cluster.ts";
 
 const components = { clock: pacedClock, random: systemRandom, log: silentLogger };
 
@@ -70,7 +70,7 @@ test("an interrupted swarm init leaves an empty store, which the next one uses",
 
 test("node.json is rebuilt from the certificate and the store", async (t) => {
   const { dataDir, nodeID } = await dataDirWithCluster(t);
-  assert.deepEqual(await rebuildNodeState({ dataDir, ...components }), {
+  assert.deepEqual(await rebuildSavedState({ dataDir, ...components }), {
     nodeID,
     role: "manager",
     managers: ["127.0.0.1:2377"],
@@ -82,7 +82,7 @@ test("node.json is rebuilt from the certificate and the store", async (t) => {
 test("the only manager gets a certificate from the store's CA when its own is missing", async (t) => {
   const { dataDir, nodeID } = await dataDirWithCluster(t);
   rmSync(certificatesDirectory(dataDir), { recursive: true });
-  assert.equal((await rebuildNodeState({ dataDir, ...components }))?.nodeID, nodeID);
+  assert.equal((await rebuildSavedState({ dataDir, ...components }))?.nodeID, nodeID);
   const { identity } = NodeCertificates.load(certificatesDirectory(dataDir)) ?? {};
   assert.equal(identity?.nodeID, nodeID);
   assert.equal(identity?.role, "manager");
@@ -94,7 +94,7 @@ test("a certificate of another cluster is named, and nothing is rebuilt", async 
   const foreign = NodeCertificates.load(certificatesDirectory(other.dataDir));
   assert.ok(foreign !== undefined);
   await NodeCertificates.create(directory, foreign.material);
-  await assert.rejects(rebuildNodeState({ dataDir: one.dataDir, ...components }), {
+  await assert.rejects(rebuildSavedState({ dataDir: one.dataDir, ...components }), {
     message: /is not of a manager of the cluster in .*restore both from the same backup/,
   });
   assert.deepEqual(await one.configs(), ["kept"]);

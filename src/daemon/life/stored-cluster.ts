@@ -19,7 +19,7 @@ import { NodeCertificates } from "../../shared/certificates/node-certificates.ts
 import type { Cluster, Node } from "../../shared/cluster/objects.ts";
 import { DEFAULT_MANAGER_PORT, listenFieldsOf, parseHostPort } from "../host/addresses.ts";
 import { addressFieldsOf } from "../host/advertised-address.ts";
-import { type NodeState, noClusterMessage } from "./node-state.ts";
+import { noClusterMessage, type SavedState } from "./saved-state.ts";
 
 interface StoreInit {
   readonly dataDir: string;
@@ -53,7 +53,7 @@ export function storedClusterError(dataDir: string): ConflictError {
  * The content of node.json for the cluster's manager, from its certificate and the store. A missing certificate is issued again
  * with the CA's key from the store. Undefined when the data directory holds no cluster.
  */
-export function rebuildNodeState(init: StoreInit): Promise<NodeState | undefined> {
+export function rebuildSavedState(init: StoreInit): Promise<SavedState | undefined> {
   return withStoredCluster(init, async (store) => {
     const snapshot = store.view();
     const [cluster] = snapshot.list("cluster");

@@ -124,8 +124,8 @@ export class ManagerMembers implements Startable {
     await this.#writeStatuses(members.filter((member) => !surplus.includes(member)));
     this.#checkAlone(members);
     this.#listedAt = clock.monotonic();
-    const isSettled = surplus.length === 0 && members.length > 1;
-    if (isSettled && members.every(({ hasVote }) => hasVote)) this.#settledIn = situation;
+    const needsNoRemoval = surplus.length === 0 && members.length > 1;
+    if (needsNoRemoval && members.every(({ hasVote }) => hasVote)) this.#settledIn = situation;
   }
 
   #checkAlone(members: readonly ManagerMember[]): void {

@@ -11,13 +11,13 @@ import { openStoreFile } from "../../manager/store/sqlite-file.ts";
 import { isLocked } from "../../manager/store/store-keys.ts";
 import { certificatesDirectory } from "../../shared/certificates/join.ts";
 import { KEY_FILE, NodeCertificates } from "../../shared/certificates/node-certificates.ts";
-import { type NodeState, NodeStateFile } from "../life/node-state.ts";
+import { type SavedState, SavedStateFile } from "../life/saved-state.ts";
 import { CannotRunTarError, unpack } from "./backup-archive.ts";
 import { type BackupManifest, type Counts, verifiedManifest } from "./backup-manifest.ts";
 
 export interface CheckedBackup {
   /** The manager that made it. */
-  readonly state: NodeState;
+  readonly state: SavedState;
   /** In milliseconds since 1970. */
   readonly madeAt: number;
   readonly counts: Counts;
@@ -45,7 +45,7 @@ export async function unpackChecked(file: string, directory: string): Promise<Ch
 
 async function checkFiles(directory: string): Promise<CheckedBackup> {
   const manifest = await verifiedManifest(directory);
-  const state = new NodeStateFile(directory).read();
+  const state = new SavedStateFile(directory).read();
   if (state?.role !== "manager") throw new Error("it has no manager");
   const certificates = certificatesDirectory(directory);
   const hasKey = existsSync(join(certificates, KEY_FILE));

@@ -17,7 +17,7 @@ import { StoreKeys } from "../../manager/store/store-keys.ts";
 import { certificatesDirectory } from "../../shared/certificates/join.ts";
 import { NodeCertificates } from "../../shared/certificates/node-certificates.ts";
 import type { BackupRequest } from "../api/request/backend.ts";
-import type { NodeState } from "../life/node-state.ts";
+import type { SavedState } from "../life/saved-state.ts";
 import { type LoopbackManager, LoopbackManagers } from "../testing/loopback-managers.ts";
 import { sendBackup } from "./backup.ts";
 import { CONTENT } from "./backup-archive.ts";
@@ -192,7 +192,7 @@ async function backUp(
   clock: Clock = pacedClock,
 ): Promise<string> {
   const file = `${dataDir}-${randomBytes(6).toString("hex")}.backup`;
-  const state: NodeState = {
+  const state: SavedState = {
     nodeID: certificates.identity.nodeID,
     role: "manager",
     managers: [addr],

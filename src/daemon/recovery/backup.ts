@@ -9,7 +9,7 @@ import { storeDirectory } from "../../manager/store/open-store.ts";
 import { KINDS, type Store } from "../../manager/store/store.ts";
 import { certificatesDirectory } from "../../shared/certificates/join.ts";
 import type { BackupRequest } from "../api/request/backend.ts";
-import { type NodeState, NodeStateFile } from "../life/node-state.ts";
+import { type SavedState, SavedStateFile } from "../life/saved-state.ts";
 import type { ManagerRole } from "../manager/manager-role.ts";
 import { packed } from "./backup-archive.ts";
 import { backupDirectory } from "./backup-directory.ts";
@@ -29,7 +29,7 @@ export interface BackupInit {
     ManagerRole,
     "store" | "isOpen" | "isReplaced" | "replicated" | "readAlone" | "diskProblem"
   >;
-  readonly state: NodeState;
+  readonly state: SavedState;
   readonly clock: Clock;
 }
 
@@ -79,7 +79,7 @@ async function copyManager(init: BackupInit, store: Store, directory: string): P
   const { dataDir, state } = init;
   const snapshot = store.view();
   cpSync(certificatesDirectory(dataDir), certificatesDirectory(directory), { recursive: true });
-  new NodeStateFile(directory).write(state);
+  new SavedStateFile(directory).write(state);
   await store.copyTo(storeDirectory(directory));
   const counts = KINDS.map((kind) => [kind, snapshot.list(kind).length] as const);
   return Object.fromEntries(counts.filter(([, count]) => count > 0));

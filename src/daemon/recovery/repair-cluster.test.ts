@@ -13,7 +13,7 @@ import { storeFile } from "../../manager/store/sqlite-driver.ts";
 import { StoreKeys } from "../../manager/store/store-keys.ts";
 import { makeCluster, makeService } from "../../shared/cluster/testing/factories.ts";
 import { createCluster } from "../life/new-cluster.ts";
-import { NodeStateFile } from "../life/node-state.ts";
+import { SavedStateFile } from "../life/saved-state.ts";
 import { ClusterLock } from "../manager/cluster-lock.ts";
 import { LoopbackCluster } from "../testing/loopback-cluster.ts";
 import { repairCluster } from "./repair-cluster.ts";
@@ -101,7 +101,7 @@ async function manager(t: TestContext) {
   await store.update((tx) => tx.put("service", makeService({ name: "web" })));
   await store.close();
   const { nodeID } = certificates.identity;
-  new NodeStateFile(dataDir).write({
+  new SavedStateFile(dataDir).write({
     nodeID,
     role: "manager",
     managers: ["127.0.0.1:2377"],

@@ -9,8 +9,8 @@ import { StoreBackendFile } from "../../manager/etcd/store-backend-file.ts";
 import { openStore, storeDirectory } from "../../manager/store/open-store.ts";
 import { repairStore, type StoreRepair } from "../../manager/store/repair-store.ts";
 import { isLocked, StoreKeys } from "../../manager/store/store-keys.ts";
-import { hostOf } from "../host/advertised-address.ts";
-import { NodeStateFile } from "../life/node-state.ts";
+import { advertisedHostOf } from "../host/advertised-address.ts";
+import { SavedStateFile } from "../life/saved-state.ts";
 import { LaterManagerFile } from "../manager/later-manager-file.ts";
 import { repairPastManager, repairReplica } from "./repair-replica.ts";
 
@@ -50,7 +50,7 @@ export async function repairCluster(
 
 /** Without its own node in the store, a manager would refuse its own session. */
 async function restoreOwnNode(init: RepairInit, keys: StoreKeys): Promise<void> {
-  const state = new NodeStateFile(init.dataDir).read();
+  const state = new SavedStateFile(init.dataDir).read();
   if (state?.role !== "manager") return;
   const { nodeID, advertiseAddr: addr, dataPathAddr } = state;
   const store = await openStore({ ...init, keys });
@@ -60,7 +60,7 @@ async function restoreOwnNode(init: RepairInit, keys: StoreKeys): Promise<void> 
       tx.put("node", {
         id: nodeID as NodeID,
         spec: { labels: {}, role: "manager", availability: "active" },
-        status: { state: "unknown", addr: hostOf(addr), ...defined({ dataPathAddr }) },
+        status: { state: "unknown", addr: advertisedHostOf(addr), ...defined({ dataPathAddr }) },
         managerStatus: { leader: true, reachability: "reachable", addr },
       });
     });

@@ -30,15 +30,15 @@ export async function loadObject(bytes: Buffer): Promise<LoadedObject> {
   const object: unknown = openObject(bytes, bytes.length, null);
   if (object === null) throw new SystemError("libbpf cannot read the compiled program");
   // The kernel checks all paths through the program, which takes long.
-  done("load a program", await promisify<unknown, number>(load.async)(object));
+  checkResult("load a program", await promisify<unknown, number>(load.async)(object));
   return {
-    program: (name) => done(`find ${name}`, descriptorOf(findProgram(object, name))),
-    map: (name) => done(`find ${name}`, findMap(object, name)),
+    program: (name) => checkResult(`find ${name}`, descriptorOf(findProgram(object, name))),
+    map: (name) => checkResult(`find ${name}`, findMap(object, name)),
   };
 }
 
 /** Checks the result of a libbpf call: throws for a negative errno, and returns any other value. */
-export function done(what: string, answer: number): number {
+export function checkResult(what: string, answer: number): number {
   if (answer < 0) throw new CallError(`cannot ${what}`, answer);
   return answer;
 }

@@ -6,7 +6,7 @@
 import { constants } from "node:os";
 import { writeU32 } from "../system/byte-order.ts";
 import koffi from "../system/koffi.ts";
-import { done, LIBRARY } from "./bpf-object.ts";
+import { checkResult, LIBRARY } from "./bpf-object.ts";
 import { type Direction, type Order, type ProgramHook, u32At } from "./program-hook.ts";
 
 const { EEXIST, EINVAL, ENODEV, ENOENT } = constants.errno;
@@ -36,7 +36,7 @@ export function clsactHook(direction: Direction, order: Order = "usual"): Progra
     const options = struct(OPTIONS_BYTES, [0, 0, 0, HANDLE, priority]);
     const answer: number = query(at(link), options);
     if (ABSENT.includes(answer)) return [];
-    done("list the programs of a link", answer);
+    checkResult("list the programs of a link", answer);
     return [u32At(options, ID_AT)];
   };
   return {
@@ -44,14 +44,14 @@ export function clsactHook(direction: Direction, order: Order = "usual"): Progra
     attach(program, link) {
       const made: number = create(at(link));
       if (made === -ENODEV) return;
-      if (made !== -EEXIST) done("add a hook for programs to a link", made);
+      if (made !== -EEXIST) checkResult("add a hook for programs to a link", made);
       const options = [program, BPF_TC_F_REPLACE, 0, HANDLE, priority];
       const answer: number = attach(at(link), struct(OPTIONS_BYTES, options));
-      if (answer !== -ENODEV) done("attach a program", answer);
+      if (answer !== -ENODEV) checkResult("attach a program", answer);
     },
     detach(program, link) {
       const answer: number = detach(at(link), struct(OPTIONS_BYTES, [0, 0, 0, HANDLE, priority]));
-      if (!ABSENT.includes(answer)) done("detach a program", answer);
+      if (!ABSENT.includes(answer)) checkResult("detach a program", answer);
     },
   };
 }

@@ -5,7 +5,7 @@
 import { constants } from "node:os";
 import koffi from "../system/koffi.ts";
 import { libc } from "../system/libc.ts";
-import { done, LIBRARY, type LoadedObject, loadObject } from "./bpf-object.ts";
+import { checkResult, LIBRARY, type LoadedObject, loadObject } from "./bpf-object.ts";
 import { clsactHook } from "./clsact-hook.ts";
 import { type Direction, type ProgramHook, u32, u32At } from "./program-hook.ts";
 import { tcxHook } from "./tcx-hook.ts";
@@ -71,7 +71,7 @@ export function openPrograms(
 
   const describe = (program: number): Program => {
     const found = Buffer.alloc(INFO_BYTES);
-    done("describe a program", info(program, found, u32(INFO_BYTES)));
+    checkResult("describe a program", info(program, found, u32(INFO_BYTES)));
     const name = found.toString("latin1", INFO_NAME_AT).split("\0", 1)[0] ?? "";
     return { id: u32At(found, INFO_ID_AT), name };
   };
@@ -80,13 +80,13 @@ export function openPrograms(
     const program: number = byID(id);
     if (program === -ENOENT) return undefined;
     try {
-      return use(done("find a program", program));
+      return use(checkResult("find a program", program));
     } finally {
       libc().close(program);
     }
   };
   return {
-    processors: done("count the processors", call("int libbpf_num_possible_cpus()")()),
+    processors: checkResult("count the processors", call("int libbpf_num_possible_cpus()")()),
     load: loadObject,
     describe,
     at: (link) => hook.ids(link).flatMap((id) => withProgram(id, describe) ?? []),
@@ -95,11 +95,11 @@ export function openPrograms(
       if (hook.ids(link).includes(id)) withProgram(id, (program) => hook.detach(program, link));
     },
     put(map, key, value) {
-      done("write a map", put(map, key, value, 0));
+      checkResult("write a map", put(map, key, value, 0));
     },
     delete(map, key) {
       const answer: number = remove(map, key);
-      if (answer !== -ENOENT) done("delete from a map", answer);
+      if (answer !== -ENOENT) checkResult("delete from a map", answer);
     },
     entries(map, sizes) {
       const found: [Buffer, Buffer][] = [];

@@ -2,7 +2,7 @@
 import { constants } from "node:os";
 import { SystemError } from "../../base/errors.ts";
 import koffi from "../system/koffi.ts";
-import { done, LIBRARY } from "./bpf-object.ts";
+import { checkResult, LIBRARY } from "./bpf-object.ts";
 import {
   type Direction,
   LOOPBACK,
@@ -42,16 +42,16 @@ export function tcxHook(direction: Direction, order: Order = "usual"): ProgramHo
       const count = u32(PROGRAMS_MAX);
       const answer: number = query(link, type, 0, null, ids, count);
       if (answer === -ENODEV) return [];
-      done("list the programs of a link", answer);
+      checkResult("list the programs of a link", answer);
       return Array.from({ length: u32At(count, 0) }, (_, at) => u32At(ids, at * U32_BYTES));
     },
     attach(program, link) {
       const answer: number = attach(program, link, type, order === "first" ? BPF_F_BEFORE : 0);
-      if (answer !== -ENODEV) done("attach a program", answer);
+      if (answer !== -ENODEV) checkResult("attach a program", answer);
     },
     detach(program, link) {
       const answer: number = detach(program, link, type);
-      if (answer !== -ENODEV && answer !== -ENOENT) done("detach a program", answer);
+      if (answer !== -ENODEV && answer !== -ENOENT) checkResult("detach a program", answer);
     },
   };
 }

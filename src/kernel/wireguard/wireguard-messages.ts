@@ -95,7 +95,7 @@ export function askFamily(sequence: number): Buffer {
 }
 
 /** Undefined for other messages. */
-export function familyOf(bytes: Buffer, { type, body }: Message): number | undefined {
+export function netlinkFamilyOf(bytes: Buffer, { type, body }: Message): number | undefined {
   if (type !== GENL_ID_CTRL) return undefined;
   const id = find(bytes, attributesOf(body), CTRL_ATTR_FAMILY_ID);
   return id && readU16(bytes, id.at);

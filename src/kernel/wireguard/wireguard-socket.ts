@@ -11,7 +11,7 @@ import {
   askFamily,
   changeDevice,
   type DeviceChange,
-  familyOf,
+  netlinkFamilyOf,
   readDevice,
   type WireGuardDevice,
 } from "./wireguard-messages.ts";
@@ -75,7 +75,7 @@ export class WireGuardSocket implements Disposable {
     let family: number | undefined;
     try {
       this.#ask(askFamily(++this.#sequence), (bytes, message) => {
-        family ??= familyOf(bytes, message);
+        family ??= netlinkFamilyOf(bytes, message);
       });
     } catch (cause) {
       if (!(cause instanceof CallError) || cause.errno !== constants.errno.ENOENT) throw cause;

@@ -246,12 +246,12 @@ class Tour {
     throw new Error(`no host runs a task of ${SERVICE}`);
   }
 
-  /** Shows the live view for some seconds or until `isOver`, and calls `onSecond` after each second. */
+  /** Shows the live view for some seconds or until `endsEarly`, and calls `onSecond` after each second. */
   async #watch(
     port: number,
     forMs: number,
     onSecond?: () => Promise<void>,
-    isOver = (): boolean => false,
+    endsEarly = (): boolean => false,
   ): Promise<Sample[]> {
     const targets = this.#lab.hosts.map((host) => `${host.name}=http://${host.ip}:${port}/`);
     const names = this.#lab.hosts.map((host) => host.name);
@@ -259,7 +259,7 @@ class Tour {
     const samples: Sample[] = [];
     try {
       const end = performance.now() + forMs;
-      while (performance.now() < end && !isOver()) {
+      while (performance.now() < end && !endsEarly()) {
         await second(this.#signal);
         samples.push(...requests.newSamples());
         this.#screen.live(table(tally(samples, names)));

@@ -162,11 +162,11 @@ export class GossipKeys implements Startable {
   async #advance(kept: KeptKeys): Promise<boolean> {
     const { clock } = this.#components;
     const next = nextKeys(kept, clock.now(), newKey());
-    const isTaken = await this.#take(next);
-    if (!isTaken && !this.#stopped) {
+    const isStored = await this.#storeAndSend(next);
+    if (!isStored && !this.#stopped) {
       this.#arm(kept, Math.max(RETRY_MS, keysDueAt(kept) - clock.now()));
     }
-    return isTaken;
+    return isStored;
   }
 
   #purgeNext(): void {
@@ -188,7 +188,7 @@ export class GossipKeys implements Startable {
         this.#owesPurge = false;
         log.info("a node has left the cluster: the gossip's keys are replaced");
       }
-      if (!(await this.#take(purgedKeys(kept, clock.now(), newKey())))) {
+      if (!(await this.#storeAndSend(purgedKeys(kept, clock.now(), newKey())))) {
         this.#owesPurge = true;
         this.#purgeAfter(RETRY_MS);
         return;
@@ -207,7 +207,7 @@ export class GossipKeys implements Startable {
   }
 
   /** Resolves with true when the keys are stored and sent. */
-  async #take(next: KeptKeys): Promise<boolean> {
+  async #storeAndSend(next: KeptKeys): Promise<boolean> {
     const { secrets, log } = this.#components;
     try {
       await secrets.set(GOSSIP_KEYS_SECRET, JSON.stringify(next));

@@ -89,7 +89,7 @@ export class NodeSession {
   readonly #onOversized: NodeSessionInit["onOversized"];
   #sent: SentMesh | undefined;
   /** The revision of the last mesh with a change for this node. */
-  #assignedRevision = 0;
+  #lastChangeRevision = 0;
   #meshSequence = 0;
   #assignments: SentAssignments | undefined;
   #assignmentsSequence = 0;
@@ -287,7 +287,7 @@ export class NodeSession {
     const { frames, oversized } = meshFrames(this.#sent ?? NOTHING_SENT, { mesh, overlays });
     this.#onOversized(oversized);
     this.#sent = { mesh, overlays };
-    if (frames.length > 0) this.#assignedRevision = mesh.revision;
+    if (frames.length > 0) this.#lastChangeRevision = mesh.revision;
     for (const kind of frames) this.#write(new PreparedFrame(kind, ++this.#meshSequence));
   }
 
@@ -298,7 +298,7 @@ export class NodeSession {
 
   /** The newest mesh that the node's kernel has at this revision. Changes that do not concern the node are not sent to it. */
   newestAt(revision: number): number {
-    const hasAll = this.#sent !== undefined && revision >= this.#assignedRevision;
+    const hasAll = this.#sent !== undefined && revision >= this.#lastChangeRevision;
     return hasAll ? Math.max(revision, this.#sent?.mesh.revision ?? 0) : revision;
   }
 

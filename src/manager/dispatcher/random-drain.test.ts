@@ -8,7 +8,7 @@ import { makeOverlay, makePort, type ServiceInit } from "../../shared/cluster/te
 import { type MeshTable, meshOf } from "../../shared/mesh/mesh-table.ts";
 import { SimulatedCluster } from "../orchestrator/testing/simulated-cluster.ts";
 import type { StoreEvent } from "../store/store.ts";
-import { type Delays, delayedTasks, planDelays, unrecordedReleases } from "./drain.ts";
+import { type DelaysByTask, delayedTasks, planDelays, unrecordedReleases } from "./delay-plan.ts";
 import { updateLast } from "./mesh/last-tasks.ts";
 import { NO_CLUSTER_MESH, updateMesh } from "./mesh/mesh-of-store.ts";
 import { stoppingEndpoints } from "./mesh/queries.ts";
@@ -85,7 +85,7 @@ class Kernels {
   readonly missed: string[] = [];
   /** Nodes that have not applied the newest mesh yet. */
   readonly late = new Set<string>();
-  delays: Delays = new Map();
+  delays: DelaysByTask = new Map();
   readonly #cluster: SimulatedCluster;
   readonly #applied = new Map<string, MeshTable>();
   #mesh = NO_CLUSTER_MESH;

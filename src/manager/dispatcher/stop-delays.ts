@@ -4,13 +4,13 @@ import type { TaskID } from "../../base/ids.ts";
 import type { Snapshot } from "../store/store.ts";
 import {
   type DelayFacts,
-  type Delays,
+  type DelaysByTask,
   delayedTasks,
   nextDelayDeadline,
   overdueTasks,
   planDelays,
   unrecordedReleases,
-} from "./drain.ts";
+} from "./delay-plan.ts";
 import { ReleaseWriter, type ReleaseWriterComponents } from "./release-writer.ts";
 
 export interface StopDelaysComponents extends ReleaseWriterComponents {
@@ -21,7 +21,7 @@ export interface StopDelaysComponents extends ReleaseWriterComponents {
 export class StopDelays {
   readonly #components: StopDelaysComponents;
   readonly #writer: ReleaseWriter;
-  #delays: Delays = new Map();
+  #delays: DelaysByTask = new Map();
   #delayed: ReadonlySet<TaskID> = new Set();
   #timer: Timer | undefined;
 

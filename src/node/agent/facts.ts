@@ -35,7 +35,7 @@ export interface NodeFacts {
   /** This node's tasks as managers want them. */
   readonly assigned: AssignedTasks;
   /** From the last daemon's files. */
-  readonly last: LastTasks;
+  readonly last: RememberedTasks;
   /** This node's tasks as they are, by ID. Empty until the Engine has listed its containers. */
   readonly tasks: ReadonlyMap<string, LocalTask>;
   /** Whether the Engine answers. */
@@ -112,7 +112,7 @@ export interface AssignedTasks {
   readonly isCurrent: boolean;
 }
 
-export interface LastTasks {
+export interface RememberedTasks {
   /** By task ID. */
   readonly statuses: Readonly<Record<string, TaskStatus>>;
   /** When tasks began to drain, in milliseconds since 1970. */

@@ -45,7 +45,7 @@ export class NodeDeparture {
     const { facts, worker, silent, applier, clock } = this.#components;
     facts.set("isShuttingDown", true);
     const served = servedElsewhere(facts.now);
-    silent.giveUp(({ serviceID }) => served.has(serviceID));
+    silent.markSilent(({ serviceID }) => served.has(serviceID));
     await this.#interrupt(liveTasksHere(facts.now, served));
     await within(clock, APPLIED_MS_MAX, applier.idle());
     await delay(clock, "tasks given up", ANNOUNCED_MS);

@@ -171,10 +171,10 @@ export interface EnsureImageInit {
   /** The caller has another source of the image. A pull then fails as it does with a local image. */
   readonly hasSubstitute?: boolean;
   /**
-   * The pull failed and the local image is used, which may be older than the registry's. `isExpected`: nothing suggests
+   * The pull failed and the local image is used, which may be older than the registry's. `isUnpublished`: nothing suggests
    * that a registry has the image.
    */
-  readonly onPullFailed?: (reason: string, isExpected: boolean) => void;
+  readonly onPullFailed?: (reason: string, isUnpublished: boolean) => void;
 }
 
 export interface LogOptions {
@@ -237,7 +237,7 @@ export interface Engine {
    * Sends the stop signal, and kills after the grace period. Resolves when the container has ended, also if it had ended
    * before.
    */
-  stop(containerID: string, init: { readonly graceMs: number }): Promise<void>;
+  stop(containerID: string, init: { readonly stopGraceMs: number }): Promise<void>;
   /** Removes the container by force, with its anonymous volumes. Succeeds also if it is gone. */
   remove(containerID: string): Promise<void>;
   inspect(containerID: string): Promise<ContainerState | undefined>;

@@ -219,14 +219,14 @@ function standBy(before: HolderState, situation: Situation): Step {
   const pauseMs = state.answers.length === 0 ? 0 : state.askedAt + ANSWERED_PAUSE_MS - now;
   if (pauseMs > 0) return { state, action: { kind: "wait", ms: pauseMs } };
   if (self.claims?.hasProgram !== true) return { state, action: { kind: "probe" } };
-  const isOverdue = now - state.vacantSince > HOLDER_AWAY_MS_MAX;
+  const isLongVacant = now - state.vacantSince > HOLDER_AWAY_MS_MAX;
   // The kernel of a hung holder answers, although managers have found it down.
   const mayHold = (other: Contender) =>
     other === last && other.state !== "alive" && other.node.down !== true;
   const hosts = election.contenders
     .filter((other) => other.state === undefined || mayHold(other))
     .map(({ node }) => node.underlayAddress);
-  return { state, action: { kind: "probe-hosts", hosts: isOverdue ? [] : hosts } };
+  return { state, action: { kind: "probe-hosts", hosts: isLongVacant ? [] : hosts } };
 }
 
 function silenceNeeded({ self, election, cutOff }: Situation, last: Contender | undefined): number {

@@ -96,11 +96,11 @@ export class ObstacleWatch {
 
   #update(): void {
     if (this.#state === undefined || this.#stopping.signal.aborted) return;
-    const isOutOfReach = (service: MeshService) => {
+    const reachesNoTaskOf = (service: MeshService) => {
       const tested = this.#silent.size === 0 ? [] : this.#testedFor(service);
       return tested.length > 0 && tested.every(({ nodeID }) => this.#silent.has(nodeID));
     };
-    const obstacles = obstaclesOf(this.#state.view.services, { ...this.#state, isOutOfReach });
+    const obstacles = obstaclesOf(this.#state.view.services, { ...this.#state, reachesNoTaskOf });
     if (isDeepStrictEqual(obstacles, this.#obstacles)) return;
     this.#obstacles = obstacles;
     this.#components.onChange();

@@ -13,7 +13,7 @@ test("a conflict counts only for the address of its own service, if two publish 
   const found = obstaclesOf(services, {
     portProblems,
     proxyProblems: [],
-    isOutOfReach: () => false,
+    reachesNoTaskOf: () => false,
   });
   const obstacle = { ports: 1, isTotal: true, reason: "port 53/udp: in use" };
   assert.deepEqual(found, new Map([["10.0.0.2", obstacle]]));
@@ -25,7 +25,7 @@ test("the ports of all services of an address count together", () => {
   const ports = [54, 55].map((publishedPort) => ({ ...DNS, publishedPort }));
   const far = makeMeshService({ serviceName: "far", ports, floating });
   const findings = { portProblems: [], proxyProblems: [{ kind: "missing" }] } as const;
-  const found = obstaclesOf([near, far], { ...findings, isOutOfReach: (one) => one === far });
+  const found = obstaclesOf([near, far], { ...findings, reachesNoTaskOf: (one) => one === far });
   const obstacle = { ports: 2, isTotal: false, reason: "its tunnel reaches no task of far" };
   assert.deepEqual(found.get("10.0.0.1"), obstacle);
 });

@@ -20,7 +20,7 @@ export interface LocalProblems {
 
 export interface Findings extends LocalProblems {
   /** Whether the service has tasks, and the tunnel reaches none of them. */
-  readonly isOutOfReach: (service: MeshService) => boolean;
+  readonly reachesNoTaskOf: (service: MeshService) => boolean;
 }
 
 /** By address. An address whose ports are all served has no entry. */
@@ -31,7 +31,7 @@ export function obstaclesOf(
   const conflicts = new Map(findings.portProblems.map((one) => [keyOfSharer(one), one.reason]));
   const ports = services.flatMap((service) => {
     const { serviceName, floating = [], routes } = service;
-    const tunnel = findings.isOutOfReach(service)
+    const tunnel = findings.reachesNoTaskOf(service)
       ? `its tunnel reaches no task of ${serviceName}`
       : undefined;
     const ofMesh = service.ports.map((port) => {

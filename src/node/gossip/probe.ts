@@ -42,7 +42,7 @@ export function notifySuspect(draft: Draft, suspect: Member): void {
 export function indirectProbeTick(draft: Draft): void {
   for (const [sequence, indirect] of draft.state.indirectProbes) {
     if (indirect.nackAt !== undefined && draft.now >= indirect.nackAt) {
-      draft.send(indirect.origin, { kind: "nack", sequence: indirect.originSequence });
+      draft.send(indirect.requester, { kind: "nack", sequence: indirect.requesterSequence });
       putIndirectProbe(draft, sequence, { ...indirect, nackAt: undefined });
     } else if (draft.now >= indirect.expiresAt) putIndirectProbe(draft, sequence, undefined);
   }
@@ -65,8 +65,8 @@ export function receivePingReq(
   const { probeTimeoutMs, probeIntervalMs } = draft.state.timings;
   const sequence = draft.nextSequence();
   putIndirectProbe(draft, sequence, {
-    origin: from,
-    originSequence: request.sequence,
+    requester: from,
+    requesterSequence: request.sequence,
     nackAt: request.nack ? draft.now + probeTimeoutMs * NACK_SHARE : undefined,
     expiresAt: draft.now + probeIntervalMs,
   });
@@ -85,7 +85,7 @@ export function receiveAck(draft: Draft, sequence: number, digest?: Buffer): voi
   }
   const indirect = indirectProbes.get(sequence);
   if (indirect === undefined) return;
-  draft.send(indirect.origin, { kind: "ack", sequence: indirect.originSequence });
+  draft.send(indirect.requester, { kind: "ack", sequence: indirect.requesterSequence });
   putIndirectProbe(draft, sequence, undefined);
 }
 

@@ -31,8 +31,8 @@ export interface Turn {
 
 /** A probe on behalf of another member. */
 export interface IndirectProbe {
-  readonly origin: Address;
-  readonly originSequence: number;
+  readonly requester: Address;
+  readonly requesterSequence: number;
   /** When a nack is due. Undefined when it was sent or is not wanted. */
   readonly nackAt: number | undefined;
   readonly expiresAt: number;

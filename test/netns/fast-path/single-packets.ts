@@ -1,6 +1,6 @@
 /** Makes single frames, and runs an eBPF program on them (BPF_PROG_TEST_RUN). The kernel sends none of them. */
 import { addressBytes } from "../../../src/base/net/ip-address.ts";
-import { done, LIBRARY } from "../../../src/kernel/bpf/bpf-object.ts";
+import { checkResult, LIBRARY } from "../../../src/kernel/bpf/bpf-object.ts";
 import { u32 } from "../../../src/kernel/bpf/program-hook.ts";
 import koffi from "../../../src/kernel/system/koffi.ts";
 import { libc } from "../../../src/kernel/system/libc.ts";
@@ -80,6 +80,6 @@ export function runProgram(program: number, link: string, frame: Buffer) {
     retval: 0,
     repeat: 1,
   };
-  done("run a program", run(program, options));
+  checkResult("run a program", run(program, options));
   return { verdict: VERDICTS[options.retval], frame: after.subarray(0, options.data_size_out) };
 }

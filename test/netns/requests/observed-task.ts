@@ -5,7 +5,7 @@
 
 import { writeFileSync } from "node:fs";
 import { constants } from "node:os";
-import { done } from "../../../src/kernel/bpf/bpf-object.ts";
+import { checkResult } from "../../../src/kernel/bpf/bpf-object.ts";
 import { libc } from "../../../src/kernel/system/libc.ts";
 import { inNetworkNamespace } from "../../../src/kernel/system/netns.ts";
 import {
@@ -62,7 +62,7 @@ export class ObservedTask implements Disposable {
   connect(family: 4 | 6 = 4, port = PORT): Talk {
     const clientPort = this.nextPort();
     const client = this.#socket(this.clientNamespace, CLIENT[family], clientPort);
-    done("connect", libc().connect(client, socketAddress(TASK[family], port)));
+    checkResult("connect", libc().connect(client, socketAddress(TASK[family], port)));
     if (port === DEFERRING_PORT) return new Talk(clientPort, client, () => this.accept(port));
     const server = this.accept();
     return new Talk(clientPort, client, () => server);
@@ -73,7 +73,7 @@ export class ObservedTask implements Disposable {
     const port = this.nextPort();
     const listener = this.#listen(this.clientNamespace, port);
     const client = this.#socket(this.namespace, TASK[4], 0);
-    done("connect", libc().connect(client, socketAddress(CLIENT[4], port)));
+    checkResult("connect", libc().connect(client, socketAddress(CLIENT[4], port)));
     return new Talk(port, client, () => this.#accept(listener));
   }
 
@@ -107,22 +107,22 @@ export class ObservedTask implements Disposable {
   #socket(namespace: string, address: string, port: number): number {
     const family = address.includes(":") ? AF_INET6 : AF_INET;
     const open = () => libc().socket(family, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    const fd = this.own(done("open a socket", inNetworkNamespace(namespace, open)));
+    const fd = this.own(checkResult("open a socket", inNetworkNamespace(namespace, open)));
     libc().setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, 1);
-    done("bind", libc().bind(fd, socketAddress(address, port)));
+    checkResult("bind", libc().bind(fd, socketAddress(address, port)));
     return fd;
   }
 
   #listen(namespace: string, port: number): number {
     const fd = this.#socket(namespace, "::", port);
     if (port === DEFERRING_PORT) libc().setsockopt(fd, IPPROTO_TCP, TCP_DEFER_ACCEPT, 600);
-    done("listen", listen(fd, 16));
+    checkResult("listen", listen(fd, 16));
     return fd;
   }
 
   #accept(listener: number): number {
     awaitInput(listener);
-    return this.own(done("accept", libc().accept4(listener, SOCK_CLOEXEC)));
+    return this.own(checkResult("accept", libc().accept4(listener, SOCK_CLOEXEC)));
   }
 }
 
@@ -166,13 +166,13 @@ function carry(text: string, from: number, to: () => number): string {
   while (arrived.length < bytes.length) {
     const sent = libc().send(from, bytes.subarray(arrived.length), MSG_DONTWAIT);
     // The sender's buffer is full until the last acknowledgement arrives.
-    if (sent !== -constants.errno.EAGAIN) arrived += read(to(), done("send", sent));
+    if (sent !== -constants.errno.EAGAIN) arrived += read(to(), checkResult("send", sent));
   }
   return arrived;
 }
 
 export function write(fd: number, text: string): void {
-  done("send", libc().send(fd, Buffer.from(text, "latin1"), 0));
+  checkResult("send", libc().send(fd, Buffer.from(text, "latin1"), 0));
 }
 
 /** Blocks until the socket has received this many bytes. */
@@ -180,7 +180,7 @@ export function read(fd: number, length: number): string {
   const bytes = Buffer.alloc(length);
   for (let at = 0; at < length; ) {
     awaitInput(fd);
-    const count = done("receive", libc().recv(fd, bytes.subarray(at), MSG_DONTWAIT));
+    const count = checkResult("receive", libc().recv(fd, bytes.subarray(at), MSG_DONTWAIT));
     if (count === 0) throw new Error("the connection has ended");
     at += count;
   }

@@ -1,6 +1,6 @@
 /** A client that makes its own TCP segments, so it can lose, reorder and repeat them. */
 import assert from "node:assert/strict";
-import { done } from "../../../src/kernel/bpf/bpf-object.ts";
+import { checkResult } from "../../../src/kernel/bpf/bpf-object.ts";
 import { bytesOf, rawPacketOf, transportChecksum } from "../../../src/kernel/packets/raw-packet.ts";
 import { libc } from "../../../src/kernel/system/libc.ts";
 import { inNetworkNamespace } from "../../../src/kernel/system/netns.ts";
@@ -87,14 +87,17 @@ export class RawClient {
     packet.writeUInt16BE(headerChecksumOf(packet), 10);
     // Network cards pad short frames.
     const bytes = Math.max(FRAME_BYTES_MIN, IP_AT + packet.length);
-    done("send a frame", libc().send(this.#fd, Buffer.concat([this.#ethernet, packet], bytes), 0));
+    checkResult(
+      "send a frame",
+      libc().send(this.#fd, Buffer.concat([this.#ethernet, packet], bytes), 0),
+    );
   }
 
   #next(isWanted: (arrival: Arrival) => boolean): Arrival {
     const frame = Buffer.alloc(65_536);
     for (;;) {
       awaitInput(this.#fd);
-      const length = done("receive a frame", libc().recv(this.#fd, frame, MSG_DONTWAIT));
+      const length = checkResult("receive a frame", libc().recv(this.#fd, frame, MSG_DONTWAIT));
       const segment = frame.subarray(TCP_AT, length);
       if (frame[IP_AT + 9] !== TCP || segment.readUInt16BE(2) !== this.port) continue;
       this.#delivered = (segment.readUInt32BE(8) - FIRST) >>> 0;
@@ -111,12 +114,15 @@ export class RawClient {
 
 /** Sends and receives the IPv4 frames of eth0. */
 function openPacketSocket(): number {
-  const fd = done("open a packet socket", libc().socket(AF_PACKET, SOCK_RAW | SOCK_CLOEXEC, 0));
+  const fd = checkResult(
+    "open a packet socket",
+    libc().socket(AF_PACKET, SOCK_RAW | SOCK_CLOEXEC, 0),
+  );
   const link = Buffer.alloc(20);
   link.writeUInt16LE(AF_PACKET, 0);
   link.writeUInt16BE(0x0800, 2);
   link.writeUInt32LE(libc().if_nametoindex("eth0"), 4);
-  done("bind a packet socket", libc().bind(fd, link));
+  checkResult("bind a packet socket", libc().bind(fd, link));
   return fd;
 }
 

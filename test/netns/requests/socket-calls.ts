@@ -1,6 +1,6 @@
 /** Socket calls that the product does not need. */
 import assert from "node:assert/strict";
-import { done } from "../../../src/kernel/bpf/bpf-object.ts";
+import { checkResult } from "../../../src/kernel/bpf/bpf-object.ts";
 import koffi from "../../../src/kernel/system/koffi.ts";
 
 const library = koffi.load("libc.so.6");
@@ -25,5 +25,5 @@ export function stayOnOneProcessor(): void {
   const processor: number = currentProcessor();
   const mask = Buffer.alloc(MASK_BYTES);
   mask[processor >> 3] = 1 << (processor & 7);
-  done("choose a processor", setAffinity(0, mask.length, mask));
+  checkResult("choose a processor", setAffinity(0, mask.length, mask));
 }

@@ -7,7 +7,7 @@ import { messageOf } from "../../../src/base/errors.ts";
 import { API_SOCKET } from "../../../src/base/net/engine-socket.ts";
 import { VERSION } from "../../../src/base/version.ts";
 import { ApiServer } from "../../../src/daemon/api/server/server.ts";
-import type { NodeState } from "../../../src/daemon/life/node-state.ts";
+import type { SavedState } from "../../../src/daemon/life/saved-state.ts";
 import { WeftNode } from "../../../src/daemon/node.ts";
 import { fakeHostParts } from "../../../src/daemon/testing/fake-host.ts";
 import { WITHOUT_API } from "../../../src/daemon/testing/lone-parts.ts";
@@ -70,7 +70,7 @@ export class SimNode {
   get nodeID(): string {
     const files = this.host.disk.filesAt(STATE_FILE);
     if (!files.exists(STATE_FILE)) return "";
-    return (JSON.parse(String(files.readFile(STATE_FILE))) as NodeState).nodeID;
+    return (JSON.parse(String(files.readFile(STATE_FILE))) as SavedState).nodeID;
   }
 
   /** Does nothing while the host is off, or has a daemon. */

@@ -13,7 +13,7 @@ export function describePlan({ Moves, Staying }: RebalanceAnswer): readonly stri
   ];
 }
 
-export function isOver({ State }: MoveAnswer): boolean {
+export function hasMoveEnded({ State }: MoveAnswer): boolean {
   return State !== "planned" && State !== "moving";
 }
 

@@ -19,7 +19,7 @@ import {
   splitWords,
 } from "../options/options.ts";
 import { UsageError } from "../usage-error.ts";
-import { describePlan, describeResult, isOver } from "./rebalance-text.ts";
+import { describePlan, describeResult, hasMoveEnded } from "./rebalance-text.ts";
 
 const OPTIONS = {
   host: MANAGER_HOST_OPTION,
@@ -71,7 +71,9 @@ export const rebalanceCommand: Command = {
     try {
       const answer = await (options.stop ? stop(options, print) : start(options, service, print));
       if (isJson) process.stdout.write(`${JSON.stringify(answer, undefined, 2)}\n`);
-      const isIncomplete = answer.Moves.some((move) => isOver(move) && move.State !== "moved");
+      const isIncomplete = answer.Moves.some(
+        (move) => hasMoveEnded(move) && move.State !== "moved",
+      );
       return isIncomplete && !options.stop ? EXIT.incomplete : EXIT.done;
     } catch (error) {
       if (error instanceof UsageError) throw error;
@@ -92,7 +94,7 @@ async function start(
   const query = service === undefined ? "" : `?service=${encodeURIComponent(service)}`;
   const waits = !detach && !isDryRun;
   const earlier = waits ? await ask(host, PATH) : undefined;
-  if (earlier?.Moves.every(isOver) === false) {
+  if (earlier?.Moves.every(hasMoveEnded) === false) {
     print("Waiting for the rebalancing that is in progress.");
     await follow(host, earlier, print);
   }
@@ -118,7 +120,7 @@ async function follow(host: string, first: RebalanceAnswer, print: Print) {
   let answeredMs = performance.now();
   process.once("SIGINT", onInterrupt);
   try {
-    while (!Moves.every(isOver)) {
+    while (!Moves.every(hasMoveEnded)) {
       await sleep(POLL_MS);
       const latest = await ask(host, PATH).catch((error: unknown) => {
         if (performance.now() - answeredMs > SILENCE_MS_MAX) throw error;
@@ -128,7 +130,7 @@ async function follow(host: string, first: RebalanceAnswer, print: Print) {
         throw new UnavailableError("the moves are over, and a later rebalancing has replaced them");
       }
       answeredMs = performance.now();
-      const fresh = latest.Moves.filter(isOver).slice(Moves.filter(isOver).length);
+      const fresh = latest.Moves.filter(hasMoveEnded).slice(Moves.filter(hasMoveEnded).length);
       for (const move of fresh) print(describeResult(move));
       Moves = latest.Moves;
     }

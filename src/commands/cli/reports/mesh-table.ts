@@ -3,11 +3,11 @@
 import { withPort } from "../../../base/net/host-port.ts";
 import { isLinkName } from "../../../base/net/link-name.ts";
 import type {
-  KernelState,
   MeshAnswer,
   MeshEndpointAnswer,
   MeshNodeAnswer,
   MeshPortAnswer,
+  StateInKernel,
 } from "../../../daemon/api/weft/mesh/mesh-answer.ts";
 import { byReason } from "../../../shared/cluster/ports/port-texts.ts";
 import { percentText } from "../../../shared/mesh/balance-text.ts";
@@ -121,7 +121,7 @@ function portRow(
   revision: number,
 ): string[] {
   const kernels = port.Endpoints.flatMap(({ Kernels }) => Kernels[node.ID] ?? []);
-  const count = (state: KernelState) =>
+  const count = (state: StateInKernel) =>
     String(kernels.filter(({ State }) => State === state).length);
   const connections = kernels.reduce((sum, { Connections }) => sum + Connections, 0);
   const counts = [count("live"), count("draining"), count("hidden"), String(connections)];

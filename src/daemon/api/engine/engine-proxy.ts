@@ -17,7 +17,7 @@ import { engineSocketOf, type IsEngineStopped } from "../../../base/net/engine-s
 import { statusOf } from "../../../base/net/http-status.ts";
 import { Agent, request as httpRequest, STATUS_CODES } from "../../../base/net/node-http.ts";
 import { expectsContinue, MAX_HEADER_BYTES, sendError } from "../request/http.ts";
-import { type HostAddress, parseHost } from "../server/address.ts";
+import { type ApiAddress, parseHost } from "../server/address.ts";
 import { parseJson } from "../wire/parse-json.ts";
 import { UpgradedSocket } from "./upgraded-socket.ts";
 
@@ -61,7 +61,7 @@ class OneRequestAgent extends Agent {
 
 export class EngineProxy {
   readonly #dockerHost: string;
-  readonly #address: HostAddress;
+  readonly #address: ApiAddress;
   readonly #log: Logger;
   readonly #spliced = new Set<Duplex>();
   readonly #agent = new OneRequestAgent({ keepAlive: true });

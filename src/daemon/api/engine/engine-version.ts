@@ -41,7 +41,7 @@ export class EngineVersionCache {
   #askAgainAt = Number.NEGATIVE_INFINITY;
   /** Resolves with the Engine's answer or after the time limit. Absent without a request. */
   #asking: Promise<void> | undefined;
-  #isAway = false;
+  #hasLastCallFailed = false;
 
   constructor(engine: Pick<EngineProxy, "askIfRunning">, clock: Clock) {
     this.#engine = engine;
@@ -57,7 +57,7 @@ export class EngineVersionCache {
 
   /** The version in the header `Api-Version`. Undefined until the Engine has answered or failed. */
   get advertised(): string | undefined {
-    return this.#known?.apiVersion ?? (this.#isAway ? COMMON_API_VERSION : undefined);
+    return this.#known?.apiVersion ?? (this.#hasLastCallFailed ? COMMON_API_VERSION : undefined);
   }
 
   #askPatiently(): Promise<void> {
@@ -83,10 +83,10 @@ export class EngineVersionCache {
         this.#known = decodeVersion(JSON.parse(answer.body.toString("utf8")));
         this.#program = program;
       }
-      this.#isAway = false;
+      this.#hasLastCallFailed = false;
       this.#askAgainAt = this.#clock.monotonic() + VERSION_TTL_MS;
     } catch {
-      this.#isAway = true;
+      this.#hasLastCallFailed = true;
       // The cluster's paths work without the Engine and without this check.
       this.#askAgainAt = this.#clock.monotonic() + RETRY_MS;
     } finally {

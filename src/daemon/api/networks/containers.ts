@@ -8,7 +8,7 @@ import { decodeContainer, decodeContainerRows } from "../../../shared/docker/eng
 import { jsonOf } from "../engine/engine-proxy.ts";
 import { type Answer, type ApiCall, passOn } from "../request/call.ts";
 import { Filters, readFilters } from "../request/filters.ts";
-import { localValues, PlaceholderNetworks } from "./placeholder-networks.ts";
+import { localValues, PlaceholderMapping } from "./placeholder-mapping.ts";
 import { describedWithPorts, listedWithPorts } from "./task-ports.ts";
 
 export async function listContainers(call: ApiCall): Promise<Answer> {
@@ -113,9 +113,9 @@ export async function renameContainer(call: ApiCall): Promise<Answer> {
 async function rewritten(
   call: ApiCall,
   url: string,
-  rewrite: (value: unknown, placeholders: PlaceholderNetworks) => Promise<unknown>,
+  rewrite: (value: unknown, placeholders: PlaceholderMapping) => Promise<unknown>,
 ): Promise<Answer> {
-  const placeholders = await PlaceholderNetworks.read(call);
+  const placeholders = await PlaceholderMapping.read(call);
   if (placeholders.isEmpty) return await passOn(call, { url });
   const { status, headers, body } = await call.context.engine.get(url, call.signal);
   const value = status === 200 ? jsonOf({ body }) : undefined;

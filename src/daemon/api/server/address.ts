@@ -2,12 +2,12 @@
 import { InvalidParameterError } from "../../../base/errors.ts";
 import { PORT_MAX } from "../../../base/net/host-port.ts";
 
-export type HostAddress =
+export type ApiAddress =
   | { readonly kind: "unix"; readonly path: string }
   | ({ readonly kind: "tcp" } & TcpAddress);
 
 /** Reads `unix:///path` or `tcp://host:port`. */
-export function parseHost(text: string): HostAddress {
+export function parseHost(text: string): ApiAddress {
   if (text.startsWith("unix://")) {
     const path = text.slice("unix://".length);
     if (path.startsWith("/")) return { kind: "unix", path };
@@ -34,7 +34,7 @@ export function parseTcpAddress(text: string): TcpAddress | undefined {
 }
 
 /** An address for the API to listen on. TCP is accepted only with certificates. */
-export function parseListenHost(text: string, hasCertificates: boolean): HostAddress {
+export function parseListenHost(text: string, hasCertificates: boolean): ApiAddress {
   const address = parseHost(text);
   if (address.kind === "unix" || hasCertificates) return address;
   throw new InvalidParameterError(

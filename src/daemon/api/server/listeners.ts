@@ -17,7 +17,7 @@ import { connect, type ListenOptions } from "node:net";
 import { dirname } from "node:path";
 import { ConflictError, messageOf, SystemError } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
-import type { HostAddress } from "./address.ts";
+import type { ApiAddress } from "./address.ts";
 
 const SOCKET_MODE = 0o660;
 /** See chown(2). */
@@ -89,7 +89,7 @@ async function bindUnix(server: Server, path: string): Promise<void> {
 /** Listens on TCP. */
 export function listenTcp(
   server: Server,
-  address: Extract<HostAddress, { kind: "tcp" }>,
+  address: Extract<ApiAddress, { kind: "tcp" }>,
 ): Promise<void> {
   return listen(server, { host: address.host, port: address.port });
 }

@@ -3,7 +3,7 @@ import { Transform, type TransformCallback } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { WEFT_DRIVER } from "../engine/engine-networks.ts";
 import { withLocalNetworks } from "../networks/containers.ts";
-import { PlaceholderNetworks } from "../networks/placeholder-networks.ts";
+import { PlaceholderMapping } from "../networks/placeholder-mapping.ts";
 import type { Answer, ApiCall } from "../request/call.ts";
 import { Filters, readFilters } from "../request/filters.ts";
 import type { ClusterEvent } from "./cluster-events.ts";
@@ -28,7 +28,7 @@ const ENGINE_FILTERS = ["container", "image", "daemon", "plugin", "volume"];
 
 export async function streamEvents(call: ApiCall): Promise<Answer> {
   const { engine, events, clock } = call.context;
-  const placeholders = await PlaceholderNetworks.read(call);
+  const placeholders = await PlaceholderMapping.read(call);
   // The Engine reports what is wrong with the filters.
   const local = await engine.open(withLocalNetworks(call), call.signal);
   if (local.statusCode !== 200) {
@@ -117,7 +117,7 @@ const OF_NETWORK = /"Type":"network"/;
 /** Replaces the Engine's events of placeholder networks by events of the cluster's networks. */
 function rewriterOf(
   { context, query }: ApiCall,
-  placeholders: PlaceholderNetworks,
+  placeholders: PlaceholderMapping,
 ): (line: string) => string {
   const filters = new Filters(readFilters(query));
   return (line) => {

@@ -129,7 +129,7 @@ export class ImageBroker {
 
   #authorize(nodeID: string, imageID: string): void {
     if (hasTaskWith(this.#components.store.view(), nodeID, imageID)) return;
-    if (this.providers.isKeeper(nodeID, imageID)) return;
+    if (this.providers.isAskedToArchive(nodeID, imageID)) return;
     throw new ForbiddenError("this node has no task with that image");
   }
 

@@ -8,7 +8,7 @@ import type { ImageProblem, PinnedImage } from "../../../shared/cluster/objects.
 import type { HeldImages } from "../../../shared/protocol/gen/weft_pb.ts";
 import type { Store } from "../../store/store.ts";
 import type { NodeSession } from "../node-session.ts";
-import { type ArchivePlan, type NodeImages, pinnedImages, planArchives } from "./copy-plan.ts";
+import { type ArchivePlan, pinnedImages, planArchives, type ReportedImages } from "./copy-plan.ts";
 import { storeImageProblems } from "./image-problems.ts";
 
 /** Changes within this time share one list. */
@@ -28,7 +28,7 @@ export interface ImageProvidersComponents {
   readonly isBeingCopied: (imageID: string) => boolean;
 }
 
-interface Inventory extends NodeImages {
+interface Inventory extends ReportedImages {
   /** The last list that the node got, and its number. */
   readonly list: string;
   readonly question: number;
@@ -86,11 +86,11 @@ export class ImageProviders {
     );
     return done.length > 0
       ? done
-      : providers.filter(({ nodeID }) => this.isKeeper(nodeID, imageID));
+      : providers.filter(({ nodeID }) => this.isAskedToArchive(nodeID, imageID));
   }
 
   /** Whether the node was asked for an archive. */
-  isKeeper(nodeID: string, imageID: string): boolean {
+  isAskedToArchive(nodeID: string, imageID: string): boolean {
     return this.#plans.get(imageID)?.asked.has(nodeID) === true;
   }
 
@@ -119,7 +119,7 @@ export class ImageProviders {
     for (const session of sessions.values()) {
       const images = [...this.#images.values()].map((image) => ({
         ...image,
-        isRequired: this.isKeeper(session.nodeID, image.id),
+        isRequired: this.isAskedToArchive(session.nodeID, image.id),
       }));
       const list = images.map(({ id, isRequired }) => `${id}=${isRequired}`).join();
       const known = this.#inventories.get(session);
@@ -154,7 +154,7 @@ export class ImageProviders {
     this.#sendLists(isCheck);
   }
 
-  #storeProblems(nodes: readonly NodeImages[]): void {
+  #storeProblems(nodes: readonly ReportedImages[]): void {
     const { store, log } = this.#components;
     const problems = new Map<string, ImageProblem>();
     for (const [id, { passed }] of this.#plans) {

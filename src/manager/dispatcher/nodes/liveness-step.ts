@@ -20,7 +20,7 @@ import { PROBE_TIMEOUT_MS } from "../../../base/net/endpoint-probe.ts";
 import { HUNG_MESSAGE, SPARED_MESSAGE } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { SUSPICION_MS_MIN } from "../../../shared/mesh/gossip-limits.ts";
 import { NODE_STATES } from "../../../shared/mesh/node-states.ts";
-import { REJOIN_MS_MAX } from "../drain.ts";
+import { REJOIN_MS_MAX } from "../delay-plan.ts";
 import type { EndpointEvidence } from "../mesh/endpoint-state.ts";
 import type { HeartbeatTiming } from "./heartbeat.ts";
 import { type ProbeAnswers } from "./probe-round.ts";
@@ -263,8 +263,8 @@ function tick(state: Liveness, world: LivenessWorld): LivenessStep {
     return world.hasMesh() ? probe(waiting, now) : only(waiting);
   }
   const due = { ...state, probeAt: NEVER };
-  const isGivenUp = state.phase === "down" && now >= state.retryUntil && !world.isWaitedFor();
-  return isGivenUp ? only(due) : probe(due, now, state.phase === "alive");
+  const endsProbing = state.phase === "down" && now >= state.retryUntil && !world.isWaitedFor();
+  return endsProbing ? only(due) : probe(due, now, state.phase === "alive");
 }
 
 /** Requests a heartbeat, so that the answer arrives before the gossip declares the node dead. */

@@ -49,7 +49,7 @@ const PAIR_TEXTS: Readonly<Record<PairKind, (others: string, port: number) => st
 };
 
 /** Problems that also a node that is down can have: packets that cannot be decrypted, a second host with its name, or a lossy link. */
-const HEARD_OF_DOWN: ReadonlySet<PeerProblemKind> = new Set(["key", "name", "loss"]);
+const KINDS_OF_DOWN_NODES: ReadonlySet<PeerProblemKind> = new Set(["key", "name", "loss"]);
 
 /** Whether a stored message says that a tunnel loses packets: all, those of one direction, large ones or damaged ones. */
 export function isTunnelProblem(message: string): boolean {
@@ -63,7 +63,7 @@ export function isPacketLoss(message: string): boolean {
 /** By node. Nodes without a problem are missing. */
 export function networkMessages(input: NetworkFacts): ReadonlyMap<string, readonly string[]> {
   const byID = new Map(input.nodes.map((node) => [node.nodeID, node]));
-  const facts = { ...input, reports: believed(input.reports, byID) };
+  const facts = { ...input, reports: relevantReports(input.reports, byID) };
   const up = input.nodes.filter(({ isDown }) => isDown !== true);
   const messages = new Map<string, string[]>();
   const report = (nodeID: string, text: string) => {
@@ -76,7 +76,8 @@ export function networkMessages(input: NetworkFacts): ReadonlyMap<string, readon
       if (kind === "silent" && peer === reporter) report(peer, `it does not gossip: ${detail}`);
       // Hosts that share a certificate change the address with each session. They have a message of their own.
       const isOther = detail !== node?.addr && !facts.rivals.has(peer);
-      if (kind === "name" && node !== undefined && isOther) report(peer, twice(node.addr, detail));
+      if (kind === "name" && node !== undefined && isOther)
+        report(peer, sharedCertificateText(node.addr, detail));
     }
   }
   const namesOf = (nodeIDs: readonly string[]) =>
@@ -117,7 +118,8 @@ export function networkMessages(input: NetworkFacts): ReadonlyMap<string, readon
     const skewMs = facts.skews.get(nodeID) ?? 0;
     if (Math.abs(skewMs) > SKEW_MS_MAX) report(nodeID, skewText(skewMs));
     const [first, second] = facts.rivals.get(nodeID) ?? [];
-    if (first !== undefined && second !== undefined) report(nodeID, twice(first, second));
+    if (first !== undefined && second !== undefined)
+      report(nodeID, sharedCertificateText(first, second));
   }
   const owners = new Map<string, DiagnosedNode>();
   for (const node of up) {
@@ -133,7 +135,7 @@ export function networkMessages(input: NetworkFacts): ReadonlyMap<string, readon
 }
 
 /** Reports of members about members. For nodes that are down, only the problems that they can still cause. */
-function believed(
+function relevantReports(
   reports: NetworkFacts["reports"],
   byID: ReadonlyMap<string, DiagnosedNode>,
 ): NetworkFacts["reports"] {
@@ -142,7 +144,7 @@ function believed(
     .filter(([reporter]) => byID.has(reporter) && isUp(reporter))
     .map(([reporter, problems]) => {
       const of = problems.filter(
-        ({ kind, peer }) => byID.has(peer) && (isUp(peer) || HEARD_OF_DOWN.has(kind)),
+        ({ kind, peer }) => byID.has(peer) && (isUp(peer) || KINDS_OF_DOWN_NODES.has(kind)),
       );
       return [reporter, of] as const;
     });
@@ -228,7 +230,7 @@ function checksumText(others: string): string {
   return `what it sends to ${others} by the tunnel arrives with wrong checksums: switch its link's offload off (ethtool -K DEV tx-checksum-ip-generic off tx-udp_tnl-segmentation off)`;
 }
 
-function twice(...addresses: readonly [string, string]): string {
+function sharedCertificateText(...addresses: readonly [string, string]): string {
   const [first, second] = addresses.toSorted();
   return `two hosts go by its certificate: ${first} and ${second}; 'weft reset' the copy, not the original`;
 }

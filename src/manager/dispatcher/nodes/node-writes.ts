@@ -27,7 +27,7 @@ export async function setNodeState(store: Store, nodeID: string, absence: Absenc
 }
 
 /** The node's description of itself. */
-export interface NodeReport {
+export interface HelloReport {
   readonly addresses?: NodeAddresses;
   readonly description?: NodeDescription;
   /** Set at the beginning of a session. */
@@ -38,7 +38,7 @@ export interface NodeReport {
 export async function setNodeReachable(
   store: Store,
   nodeID: string,
-  { addresses, description, writers }: NodeReport = {},
+  { addresses, description, writers }: HelloReport = {},
 ): Promise<void> {
   await store.update((tx) => {
     const node = tx.get("node", nodeID);

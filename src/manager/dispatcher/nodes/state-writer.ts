@@ -4,9 +4,9 @@ import { Reconciler } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
 import type { Store } from "../../store/store.ts";
 import type { Absence } from "./liveness-step.ts";
-import { type NodeReport, setNodeReachable, setNodeState } from "./node-writes.ts";
+import { type HelloReport, setNodeReachable, setNodeState } from "./node-writes.ts";
 
-type Unwritten = Absence | { readonly kind: "reachable"; readonly report: NodeReport | undefined };
+type Unwritten = Absence | { readonly kind: "reachable"; readonly report: HelloReport | undefined };
 
 export class StateWriter {
   readonly #store: Store;
@@ -27,7 +27,7 @@ export class StateWriter {
   }
 
   /** The node is in touch, which replaces any waiting state. Resolves also if the disk is full. */
-  async setReachable(nodeID: string, report?: NodeReport): Promise<void> {
+  async setReachable(nodeID: string, report?: HelloReport): Promise<void> {
     this.#unwritten.delete(nodeID);
     try {
       await setNodeReachable(this.#store, nodeID, report);

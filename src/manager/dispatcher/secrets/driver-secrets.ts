@@ -95,9 +95,9 @@ export class DriverSecrets {
     this.#forget(() => true);
   }
 
-  #forget(isOver: (id: string, requested: Requested) => boolean): void {
+  #forget(isUnneeded: (id: string, requested: Requested) => boolean): void {
     for (const [id, requested] of this.#requested) {
-      if (!isOver(id, requested)) continue;
+      if (!isUnneeded(id, requested)) continue;
       requested.retry?.cancel();
       this.#requested.delete(id);
     }

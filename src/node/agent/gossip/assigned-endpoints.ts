@@ -8,7 +8,7 @@ import type { AnnouncedEndpoint, EndpointAddress } from "../../gossip/endpoint-a
 export interface NodeEndpoints {
   readonly endpoints: readonly MeshEndpoint[];
   /** Running tasks in overlay networks only. */
-  readonly inner: readonly string[];
+  readonly overlayOnlyTasks: readonly string[];
   /** All tasks, starting ones included. */
   readonly taskIDs: ReadonlySet<string>;
 }
@@ -92,19 +92,20 @@ function startingIn({ networks }: Mesh): ReadonlyMap<string, StartingTask> {
 
 /** Published services come first, since their tasks are probed at the published address. */
 function endpointsByNode({ networks }: Mesh): ReadonlyMap<number, NodeEndpoints> {
-  type Draft = { endpoints: MeshEndpoint[]; inner: string[]; taskIDs: Set<string> };
+  type Draft = { endpoints: MeshEndpoint[]; overlayOnlyTasks: string[]; taskIDs: Set<string> };
   const byNode = new Map<number, Draft>();
   for (const network of networks) {
     for (const endpoint of endpointsOf(network)) {
       const { taskID, nodeIndex, state } = endpoint;
       const node = byNode.get(nodeIndex) ?? {
         endpoints: [],
-        inner: [],
+        overlayOnlyTasks: [],
         taskIDs: new Set<string>(),
       };
       byNode.set(nodeIndex, node);
       if (network.kind === "ingress") node.endpoints.push(endpoint);
-      else if (!node.taskIDs.has(taskID) && state !== "starting") node.inner.push(taskID);
+      else if (!node.taskIDs.has(taskID) && state !== "starting")
+        node.overlayOnlyTasks.push(taskID);
       node.taskIDs.add(taskID);
     }
   }

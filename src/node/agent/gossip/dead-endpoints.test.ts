@@ -9,7 +9,12 @@ test("endpoints that answer are asked rarely after a while, and often again once
   const asked: number[] = [];
   let answers = true;
   const endpoint = { taskID: "t1", address: "10.255.0.9", nodeIndex: 2, state: "live" } as const;
-  const suspect = { overlayAddress: "10.255.0.2", endpoints: [endpoint], inner: [], isDead: true };
+  const suspect = {
+    overlayAddress: "10.255.0.2",
+    endpoints: [endpoint],
+    overlayOnlyTasks: [],
+    hidesSilent: true,
+  };
   const dead = new DeadEndpoints({
     clock,
     log: silentLogger,

@@ -32,11 +32,11 @@ export interface Suspect {
   readonly overlayAddress: string;
   readonly endpoints: readonly MeshEndpoint[];
   /** Tasks in overlay networks only. They cannot be probed, and count as silent when their host does not answer. */
-  readonly inner: readonly string[];
+  readonly overlayOnlyTasks: readonly string[];
   /** Whether its silent endpoints are hidden, because it is declared dead or out of reach. Otherwise they are only probed. */
-  readonly isDead: boolean;
+  readonly hidesSilent: boolean;
   /** Whether this node cannot reach it while others can. Its daemon then runs, so it is not checked for a hang or a boot. */
-  readonly isOutOfReach?: boolean;
+  readonly isReachedOnlyByOthers?: boolean;
 }
 
 interface Silence {
@@ -98,7 +98,7 @@ export class DeadEndpoints {
   silent(): readonly string[] {
     return this.#components
       .suspects()
-      .filter(({ isDead }) => isDead)
+      .filter(({ hidesSilent }) => hidesSilent)
       .flatMap(tasksOf)
       .filter(this.#isSilent);
   }
@@ -114,7 +114,7 @@ export class DeadEndpoints {
   async #round(): Promise<void> {
     const { clock, suspects, onRound } = this.#components;
     const asked = suspects();
-    this.#askKeepers(asked.filter(({ isOutOfReach }) => isOutOfReach !== true));
+    this.#askKeepers(asked.filter(({ isReachedOnlyByOthers }) => isReachedOnlyByOthers !== true));
     const silences = await Promise.all(asked.map((suspect) => this.#silencesOf(suspect)));
     this.#silent = new Map(silences.flat());
     onRound();
@@ -138,24 +138,24 @@ export class DeadEndpoints {
     for (const address of addresses) {
       const keeper =
         this.#keepers.get(address) ??
-        new KeeperWatch(probe, (isHung) => this.#setHung(address, isHung));
+        new KeeperWatch(probe, (isKeeperHung) => this.#setHung(address, isKeeperHung));
       this.#keepers.set(address, keeper);
       keeper.ask(address);
     }
   }
 
-  #setHung(address: string, isHung: boolean): void {
-    if (isHung === this.#hung.has(address)) return;
-    if (isHung) this.#hung.add(address);
+  #setHung(address: string, isKeeperHung: boolean): void {
+    if (isKeeperHung === this.#hung.has(address)) return;
+    if (isKeeperHung) this.#hung.add(address);
     else this.#hung.delete(address);
     this.markDirty();
   }
 
   async #silencesOf(suspect: Suspect): Promise<readonly (readonly [string, Silence])[]> {
-    const isHung = this.#hung.has(suspect.overlayAddress);
-    const silent = isHung ? tasksOf(suspect) : await this.#silentOf(suspect);
+    const isKeeperHung = this.#hung.has(suspect.overlayAddress);
+    const silent = isKeeperHung ? tasksOf(suspect) : await this.#silentOf(suspect);
     const lostAt =
-      this.#components.clock.monotonic() + lostAfterMs(isHung ? "hung" : "unreachable");
+      this.#components.clock.monotonic() + lostAfterMs(isKeeperHung ? "hung" : "unreachable");
     return silent.map((taskID) => {
       const known = this.#silent.get(taskID) ?? { rounds: 0, lostAt };
       return [taskID, { ...known, rounds: known.rounds + 1 }];
@@ -163,20 +163,20 @@ export class DeadEndpoints {
   }
 
   async #silentOf(suspect: Suspect): Promise<readonly string[]> {
-    const { endpoints, inner, overlayAddress, isOutOfReach } = suspect;
+    const { endpoints, overlayOnlyTasks, overlayAddress, isReachedOnlyByOthers } = suspect;
     const { probe = tcpEndpointProbe } = this.#components;
     const asked = endpoints.slice(0, PROBES_PER_ROUND_MAX);
-    const mayHaveBooted = isOutOfReach !== true && tasksOf(suspect).every(this.#isSilent);
+    const mayHaveBooted = isReachedOnlyByOthers !== true && tasksOf(suspect).every(this.#isSilent);
     const host =
-      inner.length > 0 &&
+      overlayOnlyTasks.length > 0 &&
       (mayHaveBooted ? hasResumed(probe, overlayAddress) : probe.answers(overlayAddress));
     const answers = await Promise.all(asked.map(({ address }) => probe.answers(address)));
     const rest = answers.includes(true) ? [] : endpoints.slice(PROBES_PER_ROUND_MAX);
     const silent = [...asked.filter((_, at) => answers[at] !== true), ...rest];
-    return [...silent.map(({ taskID }) => taskID), ...((await host) ? [] : inner)];
+    return [...silent.map(({ taskID }) => taskID), ...((await host) ? [] : overlayOnlyTasks)];
   }
 }
 
-function tasksOf({ endpoints, inner }: Suspect): readonly string[] {
-  return [...endpoints.map(({ taskID }) => taskID), ...inner];
+function tasksOf({ endpoints, overlayOnlyTasks }: Suspect): readonly string[] {
+  return [...endpoints.map(({ taskID }) => taskID), ...overlayOnlyTasks];
 }

@@ -60,8 +60,8 @@ export class EndpointCorrections {
   /** There is a session, and it has brought the mesh. */
   #hasMesh = false;
   #isConnected = false;
-  #keepUntil = Number.NEGATIVE_INFINITY;
-  #keepTimer: Timer | undefined;
+  #judgesAloneUntil = Number.NEGATIVE_INFINITY;
+  #newLeaderTimer: Timer | undefined;
   /** Tasks that the last daemon has hidden. Undefined after UNKNOWN_MS. */
   #hiddenBefore: readonly string[] | undefined = [];
   #unknownTimer: Timer | undefined;
@@ -81,7 +81,7 @@ export class EndpointCorrections {
   }
 
   async stop(): Promise<void> {
-    this.#keepTimer?.cancel();
+    this.#newLeaderTimer?.cancel();
     this.#unknownTimer?.cancel();
     await this.#dead.stop();
   }
@@ -125,7 +125,7 @@ export class EndpointCorrections {
       const isHiding = this.#dead.silent().length > 0;
       this.#hasMesh = true;
       // The gossip may declare the last leader's node dead only after this session has begun.
-      if (hadMesh || isHiding) this.#keep();
+      if (hadMesh || isHiding) this.#awaitNewLeader();
     }
     this.decide();
     this.#dead.markDirty();
@@ -170,16 +170,16 @@ export class EndpointCorrections {
     this.#onOverrides = callback;
   }
 
-  #keep(): void {
+  #awaitNewLeader(): void {
     const { clock } = this.#components;
-    this.#keepUntil = clock.monotonic() + NEW_LEADER_MS;
-    this.#keepTimer?.cancel();
-    this.#keepTimer = clock.timer("gossip keep", NEW_LEADER_MS, () => this.#dead.markDirty());
+    this.#judgesAloneUntil = clock.monotonic() + NEW_LEADER_MS;
+    this.#newLeaderTimer?.cancel();
+    this.#newLeaderTimer = clock.timer("gossip keep", NEW_LEADER_MS, () => this.#dead.markDirty());
   }
 
   /** Whether this node decides which nodes are dead: no manager does, or the manager has just returned. */
-  #isActing(): boolean {
-    if (!this.#hasMesh || this.#components.clock.monotonic() < this.#keepUntil) return true;
+  #judgesAlone(): boolean {
+    if (!this.#hasMesh || this.#components.clock.monotonic() < this.#judgesAloneUntil) return true;
     return this.#managersAre(DEAD);
   }
 
@@ -189,28 +189,36 @@ export class EndpointCorrections {
   }
 
   /** Whether other nodes reach the node and this one does not. */
-  #isOutOfReach({ nodeID, down }: MeshNode): boolean {
+  #isReachedOnlyByOthers({ nodeID, down }: MeshNode): boolean {
     const isCutOff = (this.#detours.get(nodeID) ?? 0) >= DETOURS || this.#tunnelless.has(nodeID);
-    const isDead = DEAD.has(this.#components.stateOf(nodeID) ?? "alive") && this.#isActing();
+    const isDead = DEAD.has(this.#components.stateOf(nodeID) ?? "alive") && this.#judgesAlone();
     return isCutOff && down !== true && !isDead;
   }
 
   #suspects(): readonly Suspect[] {
-    const isActing = this.#isActing();
-    const isAsking = isActing || this.#managersAre(DOUBTED);
+    const judgesAlone = this.#judgesAlone();
+    const isAsking = judgesAlone || this.#managersAre(DOUBTED);
     if (!isAsking && this.#detours.size + this.#tunnelless.size === 0) return [];
     return (this.#mesh?.nodes ?? []).flatMap((node) => {
       const { nodeID, index, overlayAddress } = node;
       const state = this.#components.stateOf(nodeID) ?? this.#assumedState(node);
-      const isOutOfReach = this.#isOutOfReach(node);
-      const isSuspect = isOutOfReach || (isAsking && DOUBTED.has(state));
+      const isReachedOnlyByOthers = this.#isReachedOnlyByOthers(node);
+      const isSuspect = isReachedOnlyByOthers || (isAsking && DOUBTED.has(state));
       const known = isSuspect ? this.#assigned()?.ofNode(index) : undefined;
       if (known === undefined) return [];
       const endpoints = known.endpoints.filter(
         ({ taskID, state }) => state !== "starting" || this.#ready.has(taskID),
       );
-      const isDead = isOutOfReach || (isActing && DEAD.has(state));
-      return [{ endpoints, inner: known.inner, overlayAddress, isDead, isOutOfReach }];
+      const hidesSilent = isReachedOnlyByOthers || (judgesAlone && DEAD.has(state));
+      return [
+        {
+          endpoints,
+          overlayOnlyTasks: known.overlayOnlyTasks,
+          overlayAddress,
+          hidesSilent,
+          isReachedOnlyByOthers,
+        },
+      ];
     });
   }
 
@@ -268,7 +276,7 @@ export class EndpointCorrections {
       return { state: announced === "ready" ? "suspect" : announced };
     };
     const silent = new Map(this.#dead.silent().map((taskID) => [taskID, overrideOf(taskID)]));
-    const cutOff = (this.#mesh?.nodes ?? []).filter((node) => this.#isOutOfReach(node));
+    const cutOff = (this.#mesh?.nodes ?? []).filter((node) => this.#isReachedOnlyByOthers(node));
     if (this.#mesh === undefined || silent.size === 0 || cutOff.length === 0) return silent;
     const isServing = (taskID: string) =>
       !silent.has(taskID) && (overrides.get(taskID)?.state ?? "ready") === "ready";

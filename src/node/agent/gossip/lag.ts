@@ -10,7 +10,7 @@ const DIFFERS_MS_MAX = 2_000;
  * Differences with this many nodes in a row cause an exchange as well. In a large cluster the same node answers again
  * only after minutes.
  */
-const DIFFERENT_RUNNING_MAX = 8;
+const DIFFERENCES_IN_A_ROW_MAX = 8;
 /** The pause between repairs. An exchange has some hundred bytes for each node. */
 const REPAIR_MS = 1_000;
 
@@ -22,7 +22,7 @@ export interface Lag extends DigestComparison {
 
 export class GossipLag {
   readonly #lags = new Map<string, Lag>();
-  #running = 0;
+  #differencesInARow = 0;
   #repairedAt = Number.NEGATIVE_INFINITY;
 
   of(node: string): Lag | undefined {
@@ -40,11 +40,11 @@ export class GossipLag {
     const before = this.#lags.get(node)?.differsSince;
     const differsSince = isSame ? undefined : (before ?? now);
     this.#lags.set(node, { ...comparison, at: now, differsSince });
-    this.#running = isSame ? 0 : this.#running + 1;
+    this.#differencesInARow = isSame ? 0 : this.#differencesInARow + 1;
     if (differsSince === undefined || now - this.#repairedAt < REPAIR_MS) return false;
     const isOld = now - differsSince >= DIFFERS_MS_MAX;
-    if (!isOld && this.#running < DIFFERENT_RUNNING_MAX) return false;
-    this.#running = 0;
+    if (!isOld && this.#differencesInARow < DIFFERENCES_IN_A_ROW_MAX) return false;
+    this.#differencesInARow = 0;
     this.#repairedAt = now;
     return true;
   }

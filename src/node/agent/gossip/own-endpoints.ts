@@ -47,8 +47,8 @@ export function ownEndpoints(facts: OwnEndpointFacts): readonly AnnouncedEndpoin
     const addresses = addressesIn(mesh, task);
     if (addresses.length === 0) continue;
     const at = { addresses, ports: hostPorts(status), ipv6Ports: status.ipv6Ports ?? [] };
-    const isOver = status.unhealthy === true || facts.silent.has(taskID);
-    if (isOver) announced.push({ taskID, state: "draining", ...at });
+    const hasStoppedServing = status.unhealthy === true || facts.silent.has(taskID);
+    if (hasStoppedServing) announced.push({ taskID, state: "draining", ...at });
     else if (!mustStop(task.desiredState) && (isStarting(taskID) || isLately)) {
       announced.push({ taskID, state: "ready", ...at });
     }

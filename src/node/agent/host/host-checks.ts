@@ -4,7 +4,7 @@ import type { DiskSpace } from "../../../base/disk/disk-space.ts";
 import { FIREWALLS, type HostProblem } from "../../../shared/cluster/objects/host-problem.ts";
 import { HTTP_PORT, HTTPS_PORT } from "../../../shared/cluster/routes/http-labels.ts";
 import type { Forwarding } from "../../datapath/index.ts";
-import type { Connections, FirewallStates } from "./host-probes.ts";
+import type { ConntrackUsage, FirewallStates } from "./host-probes.ts";
 
 /** The Engine needs some megabytes to start a container. */
 const FULL_BYTES = 4 * 1024 ** 2;
@@ -21,7 +21,7 @@ export function diskProblems({ path, totalBytes, freeBytes }: DiskSpace): readon
   return isLow ? [{ kind: "disk", path, isFull: freeBytes < FULL_BYTES }] : [];
 }
 
-export function flowProblems(found: Connections | undefined): readonly HostProblem[] {
+export function flowProblems(found: ConntrackUsage | undefined): readonly HostProblem[] {
   return found && found.count >= found.max * CONNECTIONS_SHARE_MAX
     ? [{ kind: "flows", max: found.max }]
     : [];

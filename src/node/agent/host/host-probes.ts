@@ -8,7 +8,7 @@ import { hasSCTP } from "../../keeper/ports/sctp-port.ts";
 import { PROXY_DIRECTORY, processNumbers } from "../../proxy/process-files.ts";
 import { readHostRoutes } from "./host-routes.ts";
 
-export interface Connections {
+export interface ConntrackUsage {
   readonly count: number;
   readonly max: number;
 }
@@ -21,7 +21,7 @@ export interface FirewallStates {
 }
 
 export interface HostProbes {
-  connections(): Connections | undefined;
+  connections(): ConntrackUsage | undefined;
   forwarding(): Forwarding;
   /** Loads the kernel's module. */
   hasSCTP(): boolean;

@@ -44,7 +44,7 @@ export class ProxyLink {
   #view: ProxyView | undefined;
   /** Resolves when the proxy has that view. */
   #applying = Promise.resolve();
-  #placeless: readonly ProxyProblem[] = [];
+  #withoutAddress: readonly ProxyProblem[] = [];
   readonly #unsubscribe: () => void;
   /** A service has had a route since this daemon started. Until then, the kernel alone decides about a revision. */
   #isInUse = false;
@@ -126,7 +126,7 @@ export class ProxyLink {
       interfaces: this.#interfacesFor(applied),
     };
     const view = proxyView(known);
-    this.#placeless = routesWithoutAddress(known);
+    this.#withoutAddress = routesWithoutAddress(known);
     if (!isDeepStrictEqual(view, this.#view)) {
       this.#view = view;
       this.#applying = proxy.apply(view).then(() => this.#setPorts(Object.values(view.ports)));
@@ -185,7 +185,7 @@ export class ProxyLink {
 
   #setProblems(): void {
     const { facts, proxy } = this.#components;
-    const all = [...proxy.problems, ...this.#placeless];
+    const all = [...proxy.problems, ...this.#withoutAddress];
     const problems = all.slice(0, REPORTED_MAX.problems).map(shortened);
     if (!isDeepStrictEqual(problems, facts.now.proxyProblems)) facts.set("proxyProblems", problems);
   }

@@ -103,11 +103,11 @@ export class TaskImage {
       registryAuth,
       acceptLocal: this.#pull !== undefined,
       hasSubstitute,
-      onPullFailed: (reason, isExpected) => {
+      onPullFailed: (reason, isUnpublished) => {
         pull = "failed";
         const fields = { service: task.serviceAnnotations.name, task: task.id, image, reason };
         log.warn("the image cannot be pulled; the local one is used", fields);
-        if (!isExpected) this.#failure = reason;
+        if (!isUnpublished) this.#failure = reason;
       },
     });
     this.#pull = pull;

@@ -100,7 +100,7 @@ export class MeshApplier {
   readonly #announcedIPv6 = new AnnouncedIPv6();
   readonly #awaited: AwaitedServices;
   /** Ports whose service limits them to interfaces that this host does not have. */
-  #placeless: readonly PortProblem[] = [];
+  #withoutAddress: readonly PortProblem[] = [];
   /** Failed attempts to apply the mesh since the last success. */
   #failures = 0;
   /** Local tasks' ports in the last pass. */
@@ -244,7 +244,7 @@ export class MeshApplier {
     this.#setKernelProblems(refused);
     facts.set("ipv6", ipv6);
     facts.set("uplinkMTU", uplinkMTU);
-    this.#placeless = portsWithoutAddress(view, interfaces);
+    this.#withoutAddress = portsWithoutAddress(view, interfaces);
     this.#setProblems();
     // Names follow the rules, so that each name resolves to an address that answers. The confirmation follows the
     // names, because managers stop a draining task when no node forwards to it any more.
@@ -274,7 +274,7 @@ export class MeshApplier {
 
   #setProblems(): void {
     const { facts, ports } = this.#components;
-    const problems = [...ports.problems(), ...this.#placeless];
+    const problems = [...ports.problems(), ...this.#withoutAddress];
     if (isDeepStrictEqual(problems, facts.now.portProblems)) return;
     facts.set("portProblems", problems);
   }

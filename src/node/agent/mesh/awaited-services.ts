@@ -12,7 +12,7 @@ import {
   INTERRUPTED_MS_MAX,
   ROUTE_AWAITED_MS_MAX,
 } from "../../../shared/mesh/stop-limits.ts";
-import { type EndpointOverrides, stateOf } from "./corrected-mesh.ts";
+import { correctedStateOf, type EndpointOverrides } from "./corrected-mesh.ts";
 
 /** A task's end may be announced before managers say whether a successor follows. Its clients wait this long for that. */
 const UNDECIDED_MS_MAX = 10_000;
@@ -22,21 +22,21 @@ interface Succession {
   readonly isDecided: boolean;
   /** Fires at the end of the wait. */
   readonly timer: Timer;
-  isOverdue: boolean;
+  hasExpired: boolean;
 }
 
 export class AwaitedServices {
   readonly #clock: Clock;
-  readonly #onOverdue: () => void;
+  readonly #onExpiry: () => void;
   #successions: ReadonlyMap<string, Succession> = new Map();
   #awaited: ReadonlySet<string> = new Set();
   /** A new daemon does not know whether a starting task has had a predecessor. Clients may be waiting for it already. */
   #isFirstMesh = true;
 
-  /** `onOverdue`: a service is not awaited any more, so `mark` gives another result. */
-  constructor(clock: Clock, onOverdue: () => void) {
+  /** `onExpiry`: a service is not awaited any more, so `mark` gives another result. */
+  constructor(clock: Clock, onExpiry: () => void) {
     this.#clock = clock;
-    this.#onOverdue = onOverdue;
+    this.#onExpiry = onExpiry;
   }
 
   /** Marks the awaited services. Returns the same mesh if there are none. */
@@ -45,7 +45,7 @@ export class AwaitedServices {
     // The ingress network comes first, and only it has a service's route.
     for (const service of withSuccessor(received)) {
       const { serviceID, interrupted } = service;
-      const states = service.endpoints.map((endpoint) => stateOf(endpoint, overrides));
+      const states = service.endpoints.map((endpoint) => correctedStateOf(endpoint, overrides));
       if (states.includes("live") || !(interrupted || states.includes("starting"))) continue;
       const known = now.get(serviceID) ?? this.#successions.get(serviceID);
       const hasPredecessor = interrupted || states.includes("draining") || this.#isFirstMesh;
@@ -61,7 +61,7 @@ export class AwaitedServices {
     for (const [id, { timer }] of this.#successions)
       if (now.get(id)?.timer !== timer) timer.cancel();
     this.#successions = now;
-    const awaited = [...now].filter(([, { isOverdue }]) => !isOverdue).map(([id]) => id);
+    const awaited = [...now].filter(([, { hasExpired }]) => !hasExpired).map(([id]) => id);
     const isSame = awaited.length === this.#awaited.size && awaited.every(this.#isAwaited);
     if (!isSame) this.#awaited = new Set(awaited);
     if (awaited.length === 0) return corrected;
@@ -79,10 +79,10 @@ export class AwaitedServices {
     const waitMs = isDecided ? waitMsOf(service) : UNDECIDED_MS_MAX;
     const timer = this.#clock.timer("awaited service", waitMs, () => {
       const succession = this.#successions.get(serviceID);
-      if (succession !== undefined) succession.isOverdue = true;
-      this.#onOverdue();
+      if (succession !== undefined) succession.hasExpired = true;
+      this.#onExpiry();
     });
-    return { timer, isDecided, isOverdue: false };
+    return { timer, isDecided, hasExpired: false };
   }
 }
 
@@ -99,20 +99,21 @@ function justEnded(
   overrides: EndpointOverrides,
   successions: ReadonlyMap<string, Succession>,
 ): readonly MeshService[] {
-  const hasEnded = (taskID: string) => {
+  const hasStoppedServing = (taskID: string) => {
     const { state, isLost } = overrides.get(taskID) ?? {};
     return state === "draining" || (state === "gone" && isLost !== true);
   };
-  if (![...overrides.keys()].some(hasEnded)) return [];
+  if (![...overrides.keys()].some(hasStoppedServing)) return [];
   return networks
     .flatMap(({ services }) => services)
     .filter(({ serviceID, endpoints }) => {
-      if (endpoints.some((endpoint) => stateOf(endpoint, overrides) === "live")) return false;
+      if (endpoints.some((endpoint) => correctedStateOf(endpoint, overrides) === "live"))
+        return false;
       const hasPredecessor =
         successions.has(serviceID) || endpoints.some(({ state }) => state === "draining");
       return endpoints.some(
         ({ taskID, state, suspect }) =>
-          hasEnded(taskID) &&
+          hasStoppedServing(taskID) &&
           (state === "live" || suspect || (state === "starting" && hasPredecessor)),
       );
     });

@@ -55,7 +55,7 @@ const withSilent = onceForEach((announced: EndpointOverrides) =>
 );
 
 /** The endpoint's present state, before suspects serve as a last resort. Undefined if it is gone. */
-export function stateOf(
+export function correctedStateOf(
   { taskID, state }: Pick<MeshEndpoint, "taskID" | "state">,
   overrides: EndpointOverrides,
 ): EndpointState | undefined {
@@ -99,7 +99,7 @@ function correctedEndpoints(
 ): readonly MeshEndpoint[] {
   if (!endpoints.some(({ taskID }) => overrides.has(taskID))) return endpoints;
   return endpoints.flatMap((endpoint) => {
-    const state = stateOf(endpoint, overrides);
+    const state = correctedStateOf(endpoint, overrides);
     if (state === undefined) return [];
     const announced = overrides.get(endpoint.taskID);
     const { ipv6Ports } = endpoint.state === "starting" ? (announced ?? {}) : {};

@@ -63,7 +63,7 @@ export function meshView(facts: MeshFacts): MeshView | undefined {
         ({ ports, endpoints, routes }) =>
           ports.length + endpoints.length > 0 || routes !== undefined,
       )
-      .map((service) => withoutLeft(service, hostPorts))
+      .map((service) => withoutHostModePorts(service, hostPorts))
       .map((service) => withoutGone(service, self.index, linked))
       .map(atFloatingAddresses(publishDefault)),
   );
@@ -115,11 +115,11 @@ const withoutStarting = onceForEach((service: MeshService): MeshService => {
 });
 
 /** Returns the same service if none of its ports has changed to host mode here. */
-function withoutLeft(service: MeshService, hostPorts: readonly HostPort[]): MeshService {
-  const hasLeft = (port: MeshPort) =>
+function withoutHostModePorts(service: MeshService, hostPorts: readonly HostPort[]): MeshService {
+  const isInHostModeHere = (port: MeshPort) =>
     port.leaving === true && hostPorts.some((own) => keyOfPort(own) === keyOfPort(port));
-  if (!service.ports.some(hasLeft)) return service;
-  return { ...service, ports: service.ports.filter((port) => !hasLeft(port)) };
+  if (!service.ports.some(isInHostModeHere)) return service;
+  return { ...service, ports: service.ports.filter((port) => !isInHostModeHere(port)) };
 }
 
 /** Ports that this host does not answer, because it lacks the interfaces that their service names. */
@@ -127,16 +127,16 @@ export function portsWithoutAddress(
   { services, hostPorts }: MeshView,
   interfaces: InterfaceAddresses,
 ): readonly PortProblem[] {
-  const placeless: PortProblem[] = [];
+  const withoutAddress: PortProblem[] = [];
   const visit = (port: MeshPort) => {
     const reason = port.boundTo && missingAddressReason(port, interfaces);
     const { protocol, publishedPort } = port;
-    if (reason !== undefined) placeless.push({ protocol, publishedPort, reason });
+    if (reason !== undefined) withoutAddress.push({ protocol, publishedPort, reason });
   };
   // A loop, because there may be ten thousand services.
   for (const { ports } of services) ports.forEach(visit);
   hostPorts.forEach(visit);
-  return placeless;
+  return withoutAddress;
 }
 
 /** This node's endpoints in the managers' mesh whose link is gone. */

@@ -71,15 +71,15 @@ export class LeavingVirtualIPs {
 
 function withLeaving(received: OverlayNetwork, before: OverlayNetwork | undefined): OverlayNetwork {
   const had = new Map(before?.services.map(({ serviceID, virtualIPs }) => [serviceID, virtualIPs]));
-  const isLeft = ({ serviceID, virtualIPs = [] }: MeshService) =>
+  const hasLostVirtualIPs = ({ serviceID, virtualIPs = [] }: MeshService) =>
     virtualIPs.length === 0 && (had.get(serviceID)?.length ?? 0) > 0;
-  if (!received.services.some(isLeft)) return received;
+  if (!received.services.some(hasLostVirtualIPs)) return received;
   const given = new Set([
     ...received.services.flatMap(({ virtualIPs = [] }) => virtualIPs),
     ...endpointsOf(received).flatMap(addressesOf),
   ]);
   const services = received.services.map((service) => {
-    if (!isLeft(service)) return service;
+    if (!hasLostVirtualIPs(service)) return service;
     const virtualIPs = (had.get(service.serviceID) ?? []).filter((address) => !given.has(address));
     return { ...service, virtualIPs };
   });

@@ -78,7 +78,7 @@ export class SessionPulse {
    * Sends a heartbeat at once, because the manager may have ended this session while it was unreachable. With rare
    * heartbeats the node would notice that late.
    */
-  makeSure(): void {
+  checkNow(): void {
     const leftMs = this.#silentBy - this.#components.clock.monotonic();
     if (leftMs > ANSWER_MS_MAX) this.#expectWithin(ANSWER_MS_MAX, NO_ANSWER);
     this.#sendHeartbeat();

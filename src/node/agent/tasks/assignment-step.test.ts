@@ -6,8 +6,8 @@ import { makeTask } from "../testing/fakes.ts";
 import {
   type AssignmentEffect,
   type AssignmentState,
+  assignmentStateOf,
   assignmentStep,
-  stateOf,
 } from "./assignment-step.ts";
 
 const assigned = (changes: Partial<Task> = {}) => ({ task: makeTask("t1", changes) });
@@ -18,40 +18,45 @@ const ports = [{ protocol: "tcp", targetPort: 80, publishMode: "ingress" }] as c
 type Row = [AssignmentState, TaskAssignment, AssignmentState["phase"], AssignmentEffect[]];
 
 const ROWS: Record<string, Row> = {
-  "the same assignment causes no work": [stateOf(RUN), RUN, "to run", []],
-  "a new version of a task needs no inspection": [stateOf(RUN), assigned(), "to run", ["publish"]],
+  "the same assignment causes no work": [assignmentStateOf(RUN), RUN, "to run", []],
+  "a new version of a task needs no inspection": [
+    assignmentStateOf(RUN),
+    assigned(),
+    "to run",
+    ["publish"],
+  ],
   "an order to stop ends the preparation": [
-    stateOf(RUN),
+    assignmentStateOf(RUN),
     STOP,
     "to stop",
     ["abort preparation", "publish", "inspect"],
   ],
   "an order to stop is never revoked": [
-    stateOf(STOP),
+    assignmentStateOf(STOP),
     RUN,
     "to stop",
     ["abort preparation", "publish"],
   ],
   "a prepared task starts": [
-    stateOf(assigned({ desiredState: "ready" })),
+    assignmentStateOf(assigned({ desiredState: "ready" })),
     RUN,
     "to run",
     ["publish", "inspect"],
   ],
   "a task becomes its service's last one": [
-    stateOf(RUN),
+    assignmentStateOf(RUN),
     { ...RUN, isLast: true },
     "to run",
     ["inspect"],
   ],
   "new ports are checked": [
-    stateOf(RUN),
+    assignmentStateOf(RUN),
     assigned({ endpoint: { spec: { mode: "vip", ports }, ports, virtualIPs: [] } }),
     "to run",
     ["check new ports", "publish", "inspect"],
   ],
   "other awaited ports need no inspection": [
-    stateOf(RUN),
+    assignmentStateOf(RUN),
     assigned({ orchestration: { awaitedPorts: { ports: [], afterMs: 1 } } }),
     "to run",
     ["publish", "reconsider"],
@@ -72,7 +77,7 @@ for (const [name, [before, assignment, phase, effects]] of Object.entries(ROWS))
 }
 
 test("an unassigned task keeps its last assignment, and its preparation ends", () => {
-  assert.deepEqual(assignmentStep(stateOf(RUN), { kind: "unassigned" }), {
+  assert.deepEqual(assignmentStep(assignmentStateOf(RUN), { kind: "unassigned" }), {
     state: { phase: "unassigned", assignment: RUN },
     effects: ["abort preparation", "publish", "inspect"],
   });

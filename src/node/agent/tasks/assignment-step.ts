@@ -29,7 +29,7 @@ export type AssignmentEffect =
   /** Decides the next step without an inspection. */
   | "reconsider";
 
-export function stateOf(assignment: TaskAssignment): AssignmentState {
+export function assignmentStateOf(assignment: TaskAssignment): AssignmentState {
   return { phase: mustStop(assignment.task.desiredState) ? "to stop" : "to run", assignment };
 }
 
@@ -38,7 +38,7 @@ export function assignmentStep(
   event: AssignmentEvent,
 ): { readonly state: AssignmentState; readonly effects: readonly AssignmentEffect[] } {
   if (event.kind === "assigned") {
-    const state = stateOf(withEarlierStop(event.assignment, before.assignment));
+    const state = assignmentStateOf(withEarlierStop(event.assignment, before.assignment));
     return { state, effects: effectsOf(before, state) };
   }
   const effects = ["abort preparation", "publish", "inspect"] as const;

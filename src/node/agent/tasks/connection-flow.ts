@@ -16,7 +16,7 @@ const PAUSE_MS_MIN = 20;
 const WEBSOCKET_BYTES_MIN = 16 * 1024;
 
 /** A connection's course since its last exchange or silence. */
-export interface Flow {
+export interface ConnectionFlow {
   readonly start: ConnectionState;
   readonly last: ConnectionState;
   /** The number of checks that found new data in each direction. One answer shows in one check. */
@@ -36,10 +36,10 @@ type Pattern = "one way" | "undecided" | "exchange";
 
 /** Adds a check to the flow. An exchange begins a new flow. */
 export function followFlow(
-  flow: Flow | undefined,
+  flow: ConnectionFlow | undefined,
   connection: ConnectionState,
   unansweredMs: number,
-): Flow {
+): ConnectionFlow {
   // A connection may be in a transfer when it is first seen, and a slow request's answer may be one.
   if (isIdle(connection)) return flowFrom(connection, hasRequest(connection, unansweredMs) ? 1 : 0);
   if (flow === undefined) return flowFrom(connection, 1);
@@ -53,18 +53,18 @@ export function followFlow(
 }
 
 /** Whether the connection has a download, an upload or a stream that goes on. */
-export function isTransfer(flow: Flow): boolean {
+export function isTransfer(flow: ConnectionFlow): boolean {
   const protocol = flow.last.record?.protocol;
   const [data] = directionsOf(flow);
   if (protocol === "http1" || data.checks < 2 || patternOf(flow) !== "one way") return false;
   return protocol !== "upgraded" || data.bytes >= WEBSOCKET_BYTES_MIN;
 }
 
-function flowFrom(start: ConnectionState, checks: number): Flow {
+function flowFrom(start: ConnectionState, checks: number): ConnectionFlow {
   return { start, last: start, receivedChecks: checks, sentChecks: checks };
 }
 
-function patternOf(flow: Flow): Pattern {
+function patternOf(flow: ConnectionFlow): Pattern {
   const [data, replies] = directionsOf(flow);
   if (replies.bytes === 0) return "one way";
   const messages = Math.max(1, replies.segments);
@@ -84,7 +84,7 @@ function isPausing({ unreadBytes, unsentBytes, receivedMs, sentMs }: ConnectionS
 }
 
 /** The direction with more bytes comes first. */
-function directionsOf(flow: Flow): readonly [Direction, Direction] {
+function directionsOf(flow: ConnectionFlow): readonly [Direction, Direction] {
   const { start, last } = flow;
   const received = {
     bytes: last.received - start.received,

@@ -38,7 +38,7 @@ export function isOnOverlay(task: Task): boolean {
 }
 
 /** Whether the mesh may forward connections to the task, through a published port, a route or an overlay network. */
-export function isReached(task: Task): boolean {
+export function getsMeshTraffic(task: Task): boolean {
   return targetPortsOf(task).length > 0 || isOnOverlay(task);
 }
 

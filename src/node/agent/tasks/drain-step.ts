@@ -7,7 +7,7 @@
  * signal no longer.
  */
 import type { ConnectionState } from "../../datapath/index.ts";
-import { type Flow, followFlow, isTransfer } from "./connection-flow.ts";
+import { type ConnectionFlow, followFlow, isTransfer } from "./connection-flow.ts";
 import { answersOf, hasRequest, IDLE_MS, isIdle } from "./connection-use.ts";
 import type { ConnectionKey } from "./task-requests.ts";
 
@@ -34,7 +34,7 @@ export interface DrainState {
 /** What a wait has seen of a connection. */
 export interface History {
   readonly first: ConnectionState;
-  readonly flow: Flow;
+  readonly flow: ConnectionFlow;
 }
 
 /** The time since a wait began, and its limit. */
@@ -53,7 +53,7 @@ interface Round {
  * - `constant`: a kept connection has a further request.
  * - `kept`: the connection was in use a moment ago.
  */
-export type Delay = "request" | "constant" | "kept";
+export type DelayCause = "request" | "constant" | "kept";
 
 export function startDrain(timeoutMs: number): DrainState {
   return { timeoutMs, histories: new Map(), round: { startMs: 0, openMs: 0, answers: new Map() } };
@@ -62,11 +62,11 @@ export function startDrain(timeoutMs: number): DrainState {
 export function stepDrain(
   before: DrainState,
   { ageMs, connections }: Observation,
-): { readonly state: DrainState; readonly delays: ReadonlyMap<ConnectionKey, Delay> } {
+): { readonly state: DrainState; readonly delays: ReadonlyMap<ConnectionKey, DelayCause> } {
   const { timeoutMs } = before;
   const histories = new Map<ConnectionKey, History>();
   const answers = new Map<ConnectionKey, number>();
-  const delays = new Map<ConnectionKey, Delay>();
+  const delays = new Map<ConnectionKey, DelayCause>();
   for (const [key, connection] of connections) {
     if (connection === undefined) {
       delays.set(key, "request");

@@ -7,7 +7,7 @@ import { type Clock, delay } from "../../../base/clock.ts";
 import type { PortConfig, Task, TaskStatus } from "../../../shared/cluster/objects.ts";
 import type { ContainerState } from "../../engine/engine.ts";
 import { taskAddress6 } from "./container-config.ts";
-import { relayed, servedKey, servingIPv6 } from "./task-status.ts";
+import { servedKey, servingIPv6, withProxiedPorts } from "./task-status.ts";
 import type { TrafficWatch } from "./traffic-watch.ts";
 
 /** The pause before each check. There are several, because a server may open its sockets one after the other. */
@@ -69,7 +69,7 @@ export class IPv6Discovery {
       }
       if (ports.every((port) => served.includes(servedKey(port)))) break;
     }
-    const next = relayed(machine.status, ports);
+    const next = withProxiedPorts(machine.status, ports);
     if (next !== machine.status) setStatus(next);
   }
 }

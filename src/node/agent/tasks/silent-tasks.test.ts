@@ -35,7 +35,7 @@ it("keeps a task without a listener while an Engine with live-restore is away", 
 it("marks serving tasks as silent for good when their host shuts down", async () => {
   const { clock, facts, silent } = checked();
   facts.set("engineContact", { state: "silent" });
-  silent.giveUp(() => true);
+  silent.markSilent(() => true);
   await turn();
   facts.set("engineContact", { state: "answers" });
   await turn();

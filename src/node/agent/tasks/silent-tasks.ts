@@ -9,7 +9,7 @@ import type { Task } from "../../../shared/cluster/objects.ts";
 import { targetPortsOf } from "../../../shared/cluster/ports/target-ports.ts";
 import { mustStop } from "../../../shared/protocol/assignment.ts";
 import type { FactsOf, LocalTask } from "../facts.ts";
-import { isReached } from "./container-config.ts";
+import { getsMeshTraffic } from "./container-config.ts";
 import type { TaskProcessReader } from "./processes.ts";
 
 /** Clients repeat a refused connection after a second. By then all nodes must know. */
@@ -50,7 +50,7 @@ export class SilentTasks {
   }
 
   /** Marks running tasks as silent for good, although they serve: their host shuts down. */
-  giveUp(isMeant: (task: Task) => boolean): void {
+  markSilent(isMeant: (task: Task) => boolean): void {
     this.#isStopped = true;
     this.#timer?.cancel();
     const running = [...this.#components.facts.now.tasks.values()].filter(
@@ -118,8 +118,8 @@ export class SilentTasks {
     this.#isChecking = false;
     if (this.#isStopped) return;
     for (const [taskID, until] of this.#signalled) {
-      const isOver = !silent.has(taskID) && startedAt >= until;
-      if (isOver || !running.has(taskID)) this.#signalled.delete(taskID);
+      const hasSurvivedSignal = !silent.has(taskID) && startedAt >= until;
+      if (hasSurvivedSignal || !running.has(taskID)) this.#signalled.delete(taskID);
     }
     // The Engine may answer again since the check began.
     const isStillChecked = (id: string) => this.#isEngineSilent || this.#signalled.has(id);
@@ -147,5 +147,5 @@ export class SilentTasks {
 }
 
 function isServing({ task, status }: LocalTask): boolean {
-  return status.state === "running" && isReached(task);
+  return status.state === "running" && getsMeshTraffic(task);
 }

@@ -22,7 +22,7 @@ import {
   LATE_REQUESTS_MS_MAX,
 } from "../../../shared/mesh/stop-limits.ts";
 import { mustStop } from "../../../shared/protocol/assignment.ts";
-import { hostPortsOf, isReached } from "./container-config.ts";
+import { getsMeshTraffic, hostPortsOf } from "./container-config.ts";
 
 /** An unhealthy task is stopped after this, even if no manager has confirmed that all nodes have hidden it. */
 export const HIDING_MS_MAX = CONFIRMATION_MS_MAX;
@@ -141,7 +141,7 @@ export function isDrained(
 }
 
 function needsHiding({ task, status }: StopWorld): boolean {
-  return status.unhealthy === true && isReached(task);
+  return status.unhealthy === true && getsMeshTraffic(task);
 }
 
 function needsDrain({ task, status }: StopWorld): boolean {

@@ -125,7 +125,7 @@ export class TaskFiles {
   }
 
   async #write(directory: string, files: readonly TaskFile[], reader: Reader): Promise<void> {
-    const contents = files.map((file) => this.#textOf(file, files, reader));
+    const contents = files.map((file) => this.#expandedContentOf(file, files, reader));
     const root = await this.#engine.containerRoot();
     await mkdir(this.#directory, { recursive: true, mode: DIRECTORY_MODE });
     await this.#ensureInMemory(this.#directory);
@@ -140,7 +140,7 @@ export class TaskFiles {
   }
 
   /** The file's content. A template may contain the task's other files. */
-  #textOf(file: TaskFile, files: readonly TaskFile[], reader: Reader): Uint8Array {
+  #expandedContentOf(file: TaskFile, files: readonly TaskFile[], reader: Reader): Uint8Array {
     const data = this.#contentOf(file);
     if (this.#payloads?.templates.has(file.id) !== true) return data;
     const read: ReadPayload = (kind, target) => {

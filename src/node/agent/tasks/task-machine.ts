@@ -29,8 +29,8 @@ import {
   type AssignmentEffect,
   type AssignmentEvent,
   type AssignmentState,
+  assignmentStateOf,
   assignmentStep,
-  stateOf,
 } from "./assignment-step.ts";
 import { taskAddress } from "./container-config.ts";
 import {
@@ -54,7 +54,7 @@ import { StopSignal } from "./stop-signal.ts";
 import {
   type FindingsChange,
   newerStatus,
-  reported,
+  statusAfter,
   withFindings,
   withLocalImage,
 } from "./task-status.ts";
@@ -110,7 +110,7 @@ export class TaskMachine {
   #seen: ContainerState | undefined;
   /** The container's first process at the task's start. All waits and watches read this one. */
   #pid: number | undefined;
-  #observing: Promise<void> | undefined;
+  #preparingKernel: Promise<void> | undefined;
   /** The container may have changed since the last inspection. */
   #mustInspect = true;
   /** Resolved and replaced with each step. */
@@ -126,7 +126,7 @@ export class TaskMachine {
   readonly #ipv6: IPv6Discovery;
   readonly #listeners: ListenerWatch;
   readonly #output: OutputWatch;
-  readonly #memory: MemoryKills;
+  readonly #memoryKills: MemoryKills;
   readonly problems: ProblemWatch;
   readonly #wait: WaitWatch;
   readonly #stopping: TaskStop;
@@ -147,7 +147,7 @@ export class TaskMachine {
     this.#engine = engine;
     this.#clock = clock;
     this.#log = log;
-    this.#wanted = stateOf(assignment);
+    this.#wanted = assignmentStateOf(assignment);
     this.#stopSignal = new StopSignal(components);
     this.#status = newerStatus(status, statuses[id]);
     this.#pid = this.#status.containerStatus?.pid;
@@ -180,7 +180,7 @@ export class TaskMachine {
     this.#ipv6 = new IPv6Discovery(waits);
     this.#listeners = new ListenerWatch({ ...waits, onFound: () => this.reconsider() });
     this.#output = new OutputWatch(waits);
-    this.#memory = new MemoryKills(waits);
+    this.#memoryKills = new MemoryKills(waits);
     this.problems = new ProblemWatch({ ...waits, output: this.#output });
     this.#wait = new WaitWatch(waits);
     this.#stopping = new TaskStop({
@@ -275,7 +275,7 @@ export class TaskMachine {
   /** Reports at once that the task ends with its Engine, so that its clients wait. An inspection may need the next Engine. */
   noteEngine(): void {
     void this.#stopSignal.judge();
-    if (this.#isEnding()) this.#setInterrupted(true);
+    if (this.#endsWithEngineOrHost()) this.#setInterrupted(true);
     else if (
       this.#failure !== undefined ||
       (this.#status.state === "running" && this.#status.interrupted)
@@ -284,7 +284,7 @@ export class TaskMachine {
   }
 
   /** An Engine that was killed sends no events, and stops its containers when it starts again. */
-  #isEnding(): boolean {
+  #endsWithEngineOrHost(): boolean {
     const { isEngineStopping, engineContact, silent, engineDescription } =
       this.#components.facts.now;
     const cause = this.#stopCause ?? this.#stopSignal.cause;
@@ -309,7 +309,7 @@ export class TaskMachine {
       await this.#stopping.useGrace(pid);
     if (this.#containerID === undefined || this.#status.state !== "running") return;
     this.#stopCause ??= "interruption";
-    await this.#engine.stop(this.#containerID, { graceMs: this.#stopping.graceMs });
+    await this.#engine.stop(this.#containerID, { stopGraceMs: this.#stopping.stopGraceMs });
     this.markDirty();
     await this.#loop.idle();
   }
@@ -317,7 +317,7 @@ export class TaskMachine {
   /** The container in the Engine's list. It is inspected only if it has changed. */
   observe(container: ContainerState | undefined): void {
     this.#containerID ??= container?.containerID;
-    if (container?.phase === "running") this.#memory.noteAlive();
+    if (container?.phase === "running") this.#memoryKills.noteAlive();
     const fields = ["phase", "health", "exitCode"] as const;
     if (fields.some((field) => container?.[field] !== this.#seen?.[field])) this.markDirty();
   }
@@ -325,7 +325,7 @@ export class TaskMachine {
   /** The ID of the task's container once it has started. Undefined if the task ends without one. */
   async container(signal: AbortSignal): Promise<string | undefined> {
     const hasStarted = () => this.#seen !== undefined && this.#seen.phase !== "created";
-    while (!hasStarted() && !signal.aborted && !this.#isOver()) {
+    while (!hasStarted() && !signal.aborted && !this.#willNeverStart()) {
       await Promise.race([this.#changed.promise, abortOf(signal)]);
     }
     return this.#containerID;
@@ -410,7 +410,7 @@ export class TaskMachine {
       }
       if (step.kind === "report") {
         // The task gets connections from then on.
-        if (step.state === "running") await this.#observing;
+        if (step.state === "running") await this.#preparingKernel;
         this.#report(step, container);
       } else {
         await this.#act(step);
@@ -446,7 +446,7 @@ export class TaskMachine {
       isJob: this.task.jobIteration !== undefined,
       isRestarted: container?.pid !== undefined && container.pid !== this.#pid,
       // A stopping Engine removes the link before it shows the container as exited.
-      cutOff: (this.#hasLostLink() || this.isDisconnected()) && !this.#isEnding(),
+      cutOff: (this.#hasLostLink() || this.isDisconnected()) && !this.#endsWithEngineOrHost(),
       reachable: this.#isReachable(),
       unhealthy: this.#status.unhealthy === true,
     };
@@ -527,7 +527,7 @@ export class TaskMachine {
       this.#components.onChange();
     }
     if (this.#isToStop()) return;
-    this.#memory.noteAlive();
+    this.#memoryKills.noteAlive();
     this.#listeners.noteStart();
     this.#wait.begin("start");
     try {
@@ -551,12 +551,12 @@ export class TaskMachine {
     if (containerID === undefined) return;
     await this.#announceStop();
     this.#stopCause ??= "interruption";
-    const { graceMs } = this.#stopping;
-    const stopped = this.#engine.stop(containerID, { graceMs });
+    const { stopGraceMs } = this.#stopping;
+    const stopped = this.#engine.stop(containerID, { stopGraceMs });
     // A program that has just started may not handle its signal yet. It would run until it is killed.
-    for (let ms = SIGNAL_AGAIN_MS; this.#stopCause === "restart" && ms < graceMs; ms *= 2) {
+    for (let ms = SIGNAL_AGAIN_MS; this.#stopCause === "restart" && ms < stopGraceMs; ms *= 2) {
       if (await within(this.#clock, ms, stopped)) break;
-      void this.#engine.stop(containerID, { graceMs }).catch(() => {});
+      void this.#engine.stop(containerID, { stopGraceMs }).catch(() => {});
     }
     await stopped;
     if ((await this.#inspect())?.phase === "running") {
@@ -586,7 +586,8 @@ export class TaskMachine {
     this.#mustInspect = false;
     this.#seen = id === undefined ? undefined : await this.#engine.inspect(id);
     if (this.#seen?.phase === "exited") await this.#stopSignal.judge();
-    if (this.#seen?.phase === "running" && !this.#isEnding()) this.#setInterrupted(false);
+    if (this.#seen?.phase === "running" && !this.#endsWithEngineOrHost())
+      this.#setInterrupted(false);
     const imageVolume = unmountedAmong(
       this.#seen?.imageVolumes ?? [],
       this.task.spec.containerSpec.mounts,
@@ -594,21 +595,25 @@ export class TaskMachine {
     if (imageVolume !== undefined && imageVolume !== this.#status.findings?.imageVolume)
       this.#setFindings({ imageVolume });
     this.#pid ??= this.#seen?.pid;
-    this.#observe(this.#seen?.pid);
+    this.#prepareKernel(this.#seen?.pid);
     return this.#seen;
   }
 
   /** Prepares the kernel for the task's connections, once. The program begins to listen meanwhile. */
-  #observe(pid: number | undefined): void {
+  #prepareKernel(pid: number | undefined): void {
     if (pid === undefined || this.task.networksAttachments.length === 0) return;
-    this.#observing ??= this.#components.traffic.observe(pid, this.task, this.#seen?.gateways);
+    this.#preparingKernel ??= this.#components.traffic.observe(
+      pid,
+      this.task,
+      this.#seen?.gateways,
+    );
   }
 
   #isToStop(): boolean {
     return this.#wanted.phase !== "to run";
   }
 
-  #isOver(): boolean {
+  #willNeverStart(): boolean {
     return this.#end.signal.aborted || !this.assigned || isTerminal(this.#status.state);
   }
 
@@ -678,13 +683,13 @@ export class TaskMachine {
     if (this.#awaitsStart(state, container)) this.#components.ports.release(this.task.id);
     else if (isTerminal(state)) this.#releaseResources();
     const wasSignalled = this.#signalledAt !== undefined || this.#stopCause === "failed check";
-    const isKilled = state === "failed" && this.#memory.explains(container, wasSignalled);
+    const isKilled = state === "failed" && this.#memoryKills.explains(container, wasSignalled);
     const found = {
       ...(state === "running" && this.#listeners.findings),
       ...(state === "failed" && this.problems.findings),
       ...(isKilled && ({ outOfMemory: true } as const)),
     };
-    this.#setStatus(withFindings(reported(this.#status, step, seen), found));
+    this.#setStatus(withFindings(statusAfter(this.#status, step, seen), found));
     this.#wait.end();
   }
 }

@@ -76,7 +76,9 @@ async function tablesOf(pid: number, wanted: readonly string[]): Promise<SocketT
   ];
   const read = async (table: string) => [table, await readFile(pathOf(pid, table), "latin1")];
   try {
-    return Object.fromEntries(await Promise.all(present(pid, tables).map(read))) as SocketTables;
+    return Object.fromEntries(
+      await Promise.all(existingTables(pid, tables).map(read)),
+    ) as SocketTables;
   } catch {
     return undefined;
   }
@@ -85,7 +87,7 @@ async function tablesOf(pid: number, wanted: readonly string[]): Promise<SocketT
 /** The kernel's socket counts by kind. Undefined if they cannot be read. Cheap, unlike the sockets themselves. */
 export async function socketCountsOf(pid: number): Promise<string | undefined> {
   try {
-    const tables = ["sockstat", ...present(pid, ["sockstat6"])];
+    const tables = ["sockstat", ...existingTables(pid, ["sockstat6"])];
     // The thread pool would take ten times as long.
     return socketCounts(tables.map((table) => readFileSync(pathOf(pid, table), "latin1")).join(""));
   } catch {
@@ -104,7 +106,7 @@ export function socketCounts(stat: string): string {
 }
 
 /** A host without IPv6 or SCTP lacks their tables. */
-function present(pid: number, tables: readonly string[]): readonly string[] {
+function existingTables(pid: number, tables: readonly string[]): readonly string[] {
   return tables.filter((table) => existsSync(pathOf(pid, table)));
 }
 

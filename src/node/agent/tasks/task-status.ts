@@ -33,7 +33,7 @@ export function newerStatus(reported: TaskStatus, known: TaskStatus | undefined)
 }
 
 /** The status after a step of the machine. */
-export function reported(
+export function statusAfter(
   status: TaskStatus,
   step: Extract<TaskStep, { kind: "report" }>,
   container: SeenContainer | undefined,
@@ -119,7 +119,7 @@ export function seenByOthers(status: TaskStatus, hasIPv6: boolean | undefined): 
 /**
  * Names the ports that are served over IPv4 only, after the last check. Returns the same status if it names them already.
  */
-export function relayed(status: TaskStatus, ports: readonly PortConfig[]): TaskStatus {
+export function withProxiedPorts(status: TaskStatus, ports: readonly PortConfig[]): TaskStatus {
   const left = ports.filter(
     // Nothing relays SCTP.
     (port) => port.protocol !== "sctp" && status.ipv6Ports?.includes(servedKey(port)) !== true,

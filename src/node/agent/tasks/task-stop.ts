@@ -65,7 +65,7 @@ export class TaskStop {
   }
 
   /** The time between the stop signal and the kill. */
-  get graceMs(): number {
+  get stopGraceMs(): number {
     return this.#state.hasHadGrace ? 0 : stopGraceMsOf(this.#components.machine.task);
   }
 
@@ -85,7 +85,7 @@ export class TaskStop {
   async useGrace(pid: number): Promise<void> {
     const { machine, clock, signal } = this.#components;
     if (machine.status.unhealthy === true) return;
-    const endsAt = clock.monotonic() + this.graceMs;
+    const endsAt = clock.monotonic() + this.stopGraceMs;
     let handles: boolean | undefined;
     while (clock.monotonic() < endsAt) {
       handles ??= await this.#handlesSignal(pid);

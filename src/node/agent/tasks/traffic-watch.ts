@@ -123,8 +123,8 @@ export class TrafficWatch {
     await this.#untilServing(pid, BEGINNING_MS_MAX, signal, async (served) => {
       if (ports.every((port) => served.has(servedKey(port)))) return true;
       const isAtWork = await isWorking();
-      const isOverdue = this.#clock.monotonic() - startedAt >= SERVING_MS_MAX;
-      return isOverdue && (served.size > 0 || !isAtWork);
+      const isPastUsualLimit = this.#clock.monotonic() - startedAt >= SERVING_MS_MAX;
+      return isPastUsualLimit && (served.size > 0 || !isAtWork);
     });
   }
 

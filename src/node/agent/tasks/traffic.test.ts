@@ -772,7 +772,7 @@ describe("a job that has to stop", () => {
     assert.equal(stateNow()?.state, "complete");
   });
 
-  for (const [what, handlesSignals, waitMs, graceMs] of [
+  for (const [what, handlesSignals, waitMs, stopGraceMs] of [
     ["gets a signal that it handles at once", true, 0, 10_000],
     ["is killed after one grace period if it ignores the signal", false, 10_000, 0],
     ["keeps its time after the signal if it may handle it", undefined, 10_000, 10_000],
@@ -780,7 +780,7 @@ describe("a job that has to stop", () => {
     it(`${what}, and is not complete`, async () => {
       await stopJob({ handlesSignals });
       await pass(waitMs);
-      assert.deepEqual([stateNow()?.state, node.engine.graces], ["shutdown", [graceMs]]);
+      assert.deepEqual([stateNow()?.state, node.engine.graces], ["shutdown", [stopGraceMs]]);
     });
   }
 });

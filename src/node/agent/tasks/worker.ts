@@ -55,7 +55,7 @@ export class Worker implements Startable {
   /** The assignments come from a manager, not from the last daemon's files. */
   #isCurrent = false;
   /** The host shuts down. A successor that is bound to this node starts after the boot. */
-  #isEnding = false;
+  #isHostStopping = false;
   /** The changed tasks, while assignments are compared. They are published together, since each watcher reads all tasks. */
   #unpublished: Set<string> | undefined;
   /** Resolved and replaced when a task comes or goes, an orphan is gone, or the containers are listed. */
@@ -97,7 +97,7 @@ export class Worker implements Startable {
 
   /** Ends all tasks, since the host shuts down. A task that its Engine cannot end is left to the host. */
   async endAll(): Promise<void> {
-    this.#isEnding = true;
+    this.#isHostStopping = true;
     const end = (machine: TaskMachine) =>
       machine
         .end()
@@ -195,8 +195,10 @@ export class Worker implements Startable {
     const state = before.state === "unknown" ? "unknown" : "silent";
     // A new daemon has no session until it knows, and managers would give up the tasks that still run meanwhile.
     const isUrgent = state === "unknown" && facts.now.engineDescription?.keepsContainers === true;
-    const isAway = isUrgent || (lastsMs !== undefined && lastsMs >= ENGINE_AWAY_MS);
-    const problem = isAway ? `its container runtime is away: ${messageOf(error)}` : before.problem;
+    const mustReport = isUrgent || (lastsMs !== undefined && lastsMs >= ENGINE_AWAY_MS);
+    const problem = mustReport
+      ? `its container runtime is away: ${messageOf(error)}`
+      : before.problem;
     if (state === before.state && problem === before.problem) return;
     facts.set("engineContact", problem === undefined ? { state } : { state, problem });
   }
@@ -297,7 +299,7 @@ export class Worker implements Startable {
       assigned.add(assignment.task.id);
       const machine = this.#machines.get(assignment.task.id);
       if (machine !== undefined) machine.assign(assignment);
-      else if (!this.#isEnding) this.#add(assignment, containers.get(assignment.task.id));
+      else if (!this.#isHostStopping) this.#add(assignment, containers.get(assignment.task.id));
     }
     for (const [taskID, machine] of this.#machines) {
       if (!assigned.has(taskID) && machine.assigned) machine.unassign();
@@ -373,7 +375,7 @@ export class Worker implements Startable {
     const { engine } = this.#components;
     this.#log.info("a container without an assigned task is removed", { task: taskID });
     const ending = engine
-      .stop(containerID, { graceMs: DEFAULT_STOP_GRACE_MS })
+      .stop(containerID, { stopGraceMs: DEFAULT_STOP_GRACE_MS })
       .then(() => engine.remove(containerID))
       .catch((error: unknown) => {
         this.#log.warn("a container without a task is not removed yet", { error });

@@ -80,7 +80,7 @@ export class PeerDiagnosis implements Startable {
   }
 
   /** Reports everything again, to a new session. */
-  tell(): void {
+  reportAll(): void {
     const problems = this.problems();
     this.#reported = JSON.stringify(problems);
     this.#components.onProblems(problems);
@@ -94,6 +94,6 @@ export class PeerDiagnosis implements Startable {
   }
 
   #check(): void {
-    if (JSON.stringify(this.problems()) !== this.#reported) this.tell();
+    if (JSON.stringify(this.problems()) !== this.#reported) this.reportAll();
   }
 }

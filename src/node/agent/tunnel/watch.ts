@@ -59,7 +59,7 @@ export class TunnelWatch implements Startable {
   readonly #seen = new Map<string, Seen & { readonly testedAt: number }>();
   #last = "";
   #mtu: number | undefined;
-  #isAmiss = true;
+  #mustReadMTU = true;
   #timer: Timer | undefined;
   #testing: Promise<void> = Promise.resolve();
   readonly #stopping = new AbortController();
@@ -109,7 +109,7 @@ export class TunnelWatch implements Startable {
     }
     const peer = this.#next(all);
     // The MTU follows the uplink's, so it is read again after a failure.
-    if (this.#isAmiss) this.#mtu = await readMTU();
+    if (this.#mustReadMTU) this.#mtu = await readMTU();
     const mtu = this.#mtu;
     if (peer === undefined || mtu === undefined) return PEER_INTERVAL_MS;
     const before = this.#seen.get(peer.nodeID);
@@ -118,7 +118,7 @@ export class TunnelWatch implements Startable {
     const { found } = seen;
     this.#seen.set(peer.nodeID, { ...seen, testedAt: clock.monotonic() });
     this.#last = peer.nodeID;
-    this.#isAmiss = found !== undefined;
+    this.#mustReadMTU = found !== undefined;
     if (seen.times <= 2 || before?.found !== found) onChange();
     const isWell = found === undefined && all.every(({ nodeID }) => this.#seen.has(nodeID));
     return isWell && this.peerProblems().size === 0 ? PEER_INTERVAL_MS : AGAIN_MS;

@@ -8,7 +8,7 @@ import { ipv6Of } from "../../../shared/mesh/ipv6.ts";
 import { tunnelAddressOf } from "../../../shared/mesh/mesh.ts";
 import { desiredNetwork, meshMTU } from "./desired-network.ts";
 import type { HostFacts } from "./host-facts.ts";
-import type { EndpointState, KernelState } from "./kernel-state.ts";
+import type { KernelEndpointState, KernelState } from "./kernel-state.ts";
 import type { MeshView } from "./mesh-view.ts";
 import { atAddresses } from "./publish-interfaces.ts";
 import { endpointsByAddress, NextHops } from "./reachable-endpoints.ts";
@@ -69,7 +69,7 @@ function stateOf(
 }
 
 function endpointStates(view: MeshView, hops: NextHops): KernelState["endpoints"] {
-  const endpoints = new Map<string, EndpointState>();
+  const endpoints = new Map<string, KernelEndpointState>();
   for (const [address, endpoint] of endpointsByAddress(view)) {
     if (hops.of(endpoint) === undefined) continue;
     const state = endpoint.silent === true ? "silent" : endpoint.state;

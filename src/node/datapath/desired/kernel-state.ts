@@ -6,13 +6,13 @@ import type { MeshEndpoint } from "../../../shared/mesh/mesh.ts";
 import type { NetworkState } from "./network-state.ts";
 import { EMPTY_NETWORK } from "./network-state.ts";
 
-export type EndpointState = MeshEndpoint["state"] | "silent";
+export type KernelEndpointState = MeshEndpoint["state"] | "silent";
 
 export interface KernelState {
   readonly ruleset: Ruleset;
   readonly network: NetworkState;
   /** Addresses of all endpoints with or without new connections, IPv4 and IPv6. Conntrack may have flows to them. */
-  readonly endpoints: ReadonlyMap<string, EndpointState>;
+  readonly endpoints: ReadonlyMap<string, KernelEndpointState>;
 }
 
 export const EMPTY_STATE: KernelState = {

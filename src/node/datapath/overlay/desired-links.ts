@@ -37,7 +37,7 @@ export interface OverlayHost {
 }
 
 /** A network with a container on this node. */
-export interface LocalNetwork {
+export interface OverlayOnHost {
   readonly vni: number;
   /**
    * Undefined before the managers have sent the network, and after its removal. Then there is only a bridge for the
@@ -59,7 +59,7 @@ export function tunnelSettings(name: string): readonly LinkSetting[] {
 }
 
 /** The links that this node should have. */
-export function desiredLinks(host: OverlayHost, networks: readonly LocalNetwork[]): OverlayState {
+export function desiredLinks(host: OverlayHost, networks: readonly OverlayOnHost[]): OverlayState {
   const made = new Draft(host);
   for (const network of networks) made.add(network);
   return made.state;
@@ -88,7 +88,7 @@ class Draft {
     this.#host = host;
   }
 
-  add({ vni, network, links }: LocalNetwork): void {
+  add({ vni, network, links }: OverlayOnHost): void {
     const bridge = bridgeName(vni);
     const { bridges, ports, entries, sysctls } = this.state;
     bridges.set(bridge, true);

@@ -9,7 +9,7 @@ import { baseChain, chain, setOf } from "../../../kernel/nft/ruleset.ts";
 import { BRIDGE_PREFIX } from "../../../shared/mesh/overlay-links.ts";
 import { FOR_THIS_HOST, onlyAtTunnel } from "../desired/rules/chain-parts.ts";
 import { PRIORITY } from "../desired/rules/priorities.ts";
-import type { LocalNetwork, OverlayHost } from "./desired-links.ts";
+import type { OverlayHost, OverlayOnHost } from "./desired-links.ts";
 
 export const OVERLAY_TABLE = "inet weft_overlay";
 
@@ -17,7 +17,7 @@ export const OVERLAY_TABLE = "inet weft_overlay";
 const BRIDGES = `"${BRIDGE_PREFIX}*"`;
 
 /** No rules without networks. */
-export function hostRules(host: OverlayHost, networks: readonly LocalNetwork[]): Ruleset {
+export function hostRules(host: OverlayHost, networks: readonly OverlayOnHost[]): Ruleset {
   if (networks.length === 0) return new Map();
   const members = byFamily([...new Set(host.peers.values())]);
   const sets: [string, ElementSet][] = [

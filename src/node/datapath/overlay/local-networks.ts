@@ -7,12 +7,12 @@ import { isDeepStrictEqual } from "node:util";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
 import type { OverlayNetwork } from "../../../shared/mesh/mesh.ts";
 import type { MeshView, OverlayLink } from "../desired/mesh-view.ts";
-import type { LocalNetwork } from "./desired-links.ts";
+import type { OverlayOnHost } from "./desired-links.ts";
 
 /** The view's data about one network, and the resulting object. */
 interface Known {
   readonly links: readonly OverlayLink[];
-  readonly made: LocalNetwork;
+  readonly made: OverlayOnHost;
 }
 
 const NO_LINKS: readonly OverlayLink[] = [];
@@ -25,7 +25,7 @@ export class LocalNetworks {
     { networks, overlayLinks }: Pick<MeshView, "networks" | "overlayLinks">,
     isThere: (link: string) => boolean,
     areKnown: boolean,
-  ): readonly LocalNetwork[] {
+  ): readonly OverlayOnHost[] {
     const before = this.#known;
     const known = new Map<number, Known>();
     const linksOf = Map.groupBy(overlayLinks, ({ vni }) => vni);
@@ -46,14 +46,14 @@ export class LocalNetworks {
   }
 }
 
-function isAsKnown({ links, made }: Known, present: LocalNetwork): boolean {
+function isAsKnown({ links, made }: Known, present: OverlayOnHost): boolean {
   const wasWhole = links.length === made.links.length;
   return wasWhole && made.network === present.network && sameValue(links, present.links);
 }
 
 function withExistingLinks(
   before: Known | undefined,
-  present: LocalNetwork,
+  present: OverlayOnHost,
   isThere: (link: string) => boolean,
 ): Known {
   const { links } = present;

@@ -4,7 +4,7 @@
  */
 import { isOfIPv6 } from "../../../base/net/ip-address.ts";
 import { tunnelName } from "../../../shared/mesh/overlay-links.ts";
-import type { LocalNetwork } from "./desired-links.ts";
+import type { OverlayOnHost } from "./desired-links.ts";
 import { elementOf, FORWARDING } from "./flow-notes.ts";
 import type { OverlayCommand } from "./overlay-command.ts";
 import { wordsOf } from "./overlay-state.ts";
@@ -16,7 +16,7 @@ import { lostSet } from "./sandbox-rules.ts";
 /** The addresses that the host's tunnels stop leading to, by the namespace of each container in their network. */
 export function lostAddresses(
   removals: readonly OverlayCommand[],
-  networks: readonly LocalNetwork[],
+  networks: readonly OverlayOnHost[],
 ): ReadonlyMap<string, readonly string[]> {
   const neighbours = removals.flatMap((one) =>
     one.kind === "neighbour.delete" ? [wordsOf(one.key)] : [],

@@ -27,7 +27,7 @@ import { kernelHasIPv6 } from "../host/ipv6-host.ts";
 import type { Drift } from "../plan/drifts.ts";
 import { driftsOf } from "../plan/drifts.ts";
 import { linkDrifts } from "./describe.ts";
-import { desiredLinks, type LocalNetwork, type OverlayHost } from "./desired-links.ts";
+import { desiredLinks, type OverlayHost, type OverlayOnHost } from "./desired-links.ts";
 import type { FastPath, FastScope } from "./fast-path.ts";
 import { hostRules, OVERLAY_TABLE } from "./host-rules.ts";
 import { LocalNetworks } from "./local-networks.ts";
@@ -131,7 +131,7 @@ export class OverlayDatapath {
   /** The applied state of the networks that have one of these links. */
   appliedAt(names: ReadonlySet<string>): OverlayState {
     if (this.#actual === undefined) return EMPTY_OVERLAYS;
-    const isNamed = ({ vni, links }: LocalNetwork) =>
+    const isNamed = ({ vni, links }: OverlayOnHost) =>
       [bridgeName(vni), tunnelName(vni), ...links.map(({ link }) => link)].some((name) =>
         names.has(name),
       );
@@ -224,7 +224,7 @@ export class OverlayDatapath {
     return { host: this.#host, local: this.#localNetworks(view) };
   }
 
-  #localNetworks(view: MeshView): readonly LocalNetwork[] {
+  #localNetworks(view: MeshView): readonly OverlayOnHost[] {
     if (this.#actual !== undefined) return this.#local.update(view, isLink, true);
     const there = linkNames();
     return this.#local.update(view, (link) => there.has(link), false);

@@ -13,7 +13,7 @@ import {
   makeService,
   runLinkPlan,
 } from "../testing/overlay-views.ts";
-import { desiredLinks, type LocalNetwork, type OverlayHost } from "./desired-links.ts";
+import { desiredLinks, type OverlayHost, type OverlayOnHost } from "./desired-links.ts";
 import { hostRules } from "./host-rules.ts";
 import { type Networks, narrow } from "./narrow-networks.ts";
 import { overlayChanges } from "./overlay-command.ts";
@@ -26,7 +26,7 @@ import {
   wordsOf,
 } from "./overlay-state.ts";
 
-const linksOf = ({ host, local }: { host: OverlayHost; local: readonly LocalNetwork[] }) =>
+const linksOf = ({ host, local }: { host: OverlayHost; local: readonly OverlayOnHost[] }) =>
   desiredLinks(host, local);
 
 /** The kernel's state after the containers' links have changed from `before` to `after`. */

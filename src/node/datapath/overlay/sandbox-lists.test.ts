@@ -9,7 +9,7 @@ import {
   makeService,
   sandboxOf,
 } from "../testing/overlay-views.ts";
-import type { LocalNetwork } from "./desired-links.ts";
+import type { OverlayOnHost } from "./desired-links.ts";
 import { SandboxLists } from "./sandbox-lists.ts";
 
 const PLACE = makeHost();
@@ -19,7 +19,7 @@ function network(
   vni: number,
   endpoints: readonly number[],
   ...here: readonly number[]
-): LocalNetwork {
+): OverlayOnHost {
   const services = [
     makeService(
       [`10.0.1.${vni - 4_096}`],
@@ -95,7 +95,7 @@ describe("virtual IPs of containers", () => {
     fc.assert(
       fc.property(fc.array(change, { minLength: 1, maxLength: 8 }), (changes) => {
         const lists = new SandboxLists();
-        const known = new Map<string, LocalNetwork>();
+        const known = new Map<string, OverlayOnHost>();
         for (const { wanted, isOtherPlace } of changes) {
           const networks = wanted.map(({ vni, endpoints, here }) => {
             const key = JSON.stringify([vni, endpoints, here]);

@@ -4,14 +4,14 @@
  * all of them.
  */
 import { isDeepStrictEqual } from "node:util";
-import type { LocalNetwork, OverlayHost } from "./desired-links.ts";
+import type { OverlayHost, OverlayOnHost } from "./desired-links.ts";
 import { type Networks, narrow } from "./narrow-networks.ts";
 import { type VirtualIP, virtualIPsOf } from "./virtual-ips.ts";
 
 type List = readonly VirtualIP[];
 
 interface OfNetwork {
-  readonly network: LocalNetwork;
+  readonly network: OverlayOnHost;
   readonly host: OverlayHost;
   readonly list: List;
 }
@@ -21,13 +21,13 @@ interface Joined {
   readonly list: List;
 }
 
-const NO_NETWORKS: readonly LocalNetwork[] = [];
+const NO_NETWORKS: readonly OverlayOnHost[] = [];
 
 export class SandboxLists {
   #networks: Networks | undefined;
   readonly #ofNetwork = new Map<number, OfNetwork>();
   /** By sandbox, in the order of their VNIs. */
-  readonly #networksOf = new Map<string, readonly LocalNetwork[]>();
+  readonly #networksOf = new Map<string, readonly OverlayOnHost[]>();
   readonly #joined = new Map<string, Joined>();
   readonly #lists = new Map<string, List>();
 
@@ -56,11 +56,11 @@ export class SandboxLists {
 
   /** The containers on these networks, each with all of its present networks. */
   #touched(
-    before: readonly LocalNetwork[],
-    after: readonly LocalNetwork[],
-  ): ReadonlyMap<string, readonly LocalNetwork[]> {
+    before: readonly OverlayOnHost[],
+    after: readonly OverlayOnHost[],
+  ): ReadonlyMap<string, readonly OverlayOnHost[]> {
     const left = new Set(before);
-    const touched = new Map<string, LocalNetwork[]>();
+    const touched = new Map<string, OverlayOnHost[]>();
     const of = (sandbox: string) => {
       const known =
         touched.get(sandbox) ??
@@ -78,7 +78,7 @@ export class SandboxLists {
     for (const map of [this.#networksOf, this.#joined, this.#lists]) map.delete(sandbox);
   }
 
-  #set(sandbox: string, networks: readonly LocalNetwork[], joined: Joined): void {
+  #set(sandbox: string, networks: readonly OverlayOnHost[], joined: Joined): void {
     this.#networksOf.set(sandbox, networks);
     this.#joined.set(sandbox, joined);
     this.#lists.set(sandbox, joined.list);
@@ -88,7 +88,7 @@ export class SandboxLists {
   #join(
     host: OverlayHost,
     sandbox: string,
-    networks: readonly LocalNetwork[],
+    networks: readonly OverlayOnHost[],
     joined: Map<string, Joined>,
   ): Joined {
     const key = networks.map(({ vni }) => vni).join(" ");
@@ -103,7 +103,7 @@ export class SandboxLists {
     return made;
   }
 
-  #listOf(host: OverlayHost, network: LocalNetwork): List {
+  #listOf(host: OverlayHost, network: OverlayOnHost): List {
     const known = this.#ofNetwork.get(network.vni);
     if (known?.network === network && known.host === host) return known.list;
     const found = virtualIPsOf(host, network);

@@ -8,7 +8,7 @@ import { isOfIPv6 } from "../../../base/net/ip-address.ts";
 import { addressesOf, type MeshEndpoint } from "../../../shared/mesh/mesh.ts";
 import { chooseTasks, type TaskChoice } from "../../../shared/mesh/task-choice.ts";
 import { bucketOf, ownerOf } from "../desired/sticky-buckets.ts";
-import { canonical, type LocalNetwork, type OverlayHost } from "./desired-links.ts";
+import { canonical, type OverlayHost, type OverlayOnHost } from "./desired-links.ts";
 
 /** One virtual IP with its endpoints' addresses of the same family. */
 export interface VirtualIP {
@@ -29,7 +29,7 @@ export interface VirtualIP {
 /** Empty before the managers have sent the network. */
 export function virtualIPsOf(
   host: OverlayHost,
-  { network, links }: LocalNetwork,
+  { network, links }: OverlayOnHost,
 ): readonly VirtualIP[] {
   const here = new Set(links.map(({ address }) => address));
   const isReached = (endpoint: MeshEndpoint) =>
@@ -66,7 +66,7 @@ export function asSeenFrom(
 function choiceFields(
   choice: TaskChoice,
   virtualIP: string,
-  links: LocalNetwork["links"],
+  links: OverlayOnHost["links"],
 ): Pick<VirtualIP, "chosen" | "canaryPercent" | "chosenBy"> {
   const { used, canary, sticky } = choice;
   const chosen = targetsOf([...used, ...(canary ? [canary.endpoint] : [])], "live", virtualIP);

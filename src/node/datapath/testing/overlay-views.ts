@@ -4,7 +4,7 @@ import * as fc from "fast-check";
 import { unreachable } from "../../../base/assert.ts";
 import { defined } from "../../../base/data/defined.ts";
 import type { MeshEndpoint, MeshService, OverlayNetwork } from "../../../shared/mesh/mesh.ts";
-import type { LocalNetwork, OverlayHost } from "../overlay/desired-links.ts";
+import type { OverlayHost, OverlayOnHost } from "../overlay/desired-links.ts";
 import type { OverlayCommand } from "../overlay/overlay-command.ts";
 import type { OverlayPlan } from "../overlay/overlay-plan.ts";
 import type { OverlayState } from "../overlay/overlay-state.ts";
@@ -67,7 +67,7 @@ export function sandboxOf(byte: number): string {
 }
 
 /** A network with the links of its local endpoints. */
-export function local(network: OverlayNetwork, ...bytes: readonly number[]): LocalNetwork {
+export function local(network: OverlayNetwork, ...bytes: readonly number[]): OverlayOnHost {
   const links = bytes.map((byte) => ({
     vni: network.vni,
     address: `10.0.1.${byte}`,
@@ -101,7 +101,7 @@ const anyNetwork = fc
   });
 
 /** Random networks, members and endpoints. */
-export const anyNetworks: fc.Arbitrary<{ host: OverlayHost; local: readonly LocalNetwork[] }> =
+export const anyNetworks: fc.Arbitrary<{ host: OverlayHost; local: readonly OverlayOnHost[] }> =
   fc.record({
     host: fc
       .record({ peers: fc.subarray([2, 3, 4]), dataPathPort: fc.constantFrom(4789, 7789) })

@@ -4,7 +4,7 @@ import { TASK_LINK_PREFIX } from "../../../shared/mesh/kernel-names.ts";
 import type { MeshNode, OverlayNetwork } from "../../../shared/mesh/mesh.ts";
 import type { HostFacts } from "../desired/host-facts.ts";
 import type { MeshView } from "../desired/mesh-view.ts";
-import type { LocalNetwork, OverlayHost } from "../overlay/desired-links.ts";
+import type { OverlayHost, OverlayOnHost } from "../overlay/desired-links.ts";
 import type { VirtualIP } from "../overlay/virtual-ips.ts";
 
 /** The link of the local task. */
@@ -91,7 +91,7 @@ const NETWORK: OverlayNetwork = {
   containers: [],
 };
 
-export const TRIAL_NETWORKS: readonly LocalNetwork[] = [
+export const TRIAL_NETWORKS: readonly OverlayOnHost[] = [
   { vni: NETWORK.vni, network: NETWORK, links: [] },
 ];
 

@@ -30,7 +30,7 @@ export function containerStateOf(inspected: unknown): ContainerState | undefined
   const phase = CONTAINER_PHASES[State.Status] ?? "exited";
   const failure = isOfTask(State.Error) ? State.Error : undefined;
   // A container that could not start has an exit code too, such as 127 for a missing program.
-  const hasEnded = phase === "exited" || (phase === "created" && failure !== undefined);
+  const hasExitCode = phase === "exited" || (phase === "created" && failure !== undefined);
   const { ExitCode: checkCode, Output: output = "" } = State.Health.Log.at(-1) ?? {};
   return {
     containerID,
@@ -46,7 +46,7 @@ export function containerStateOf(inspected: unknown): ContainerState | undefined
         phase === "running" ? gatewaysOf(Object.values(NetworkSettings.Networks)) : undefined,
       stopSignal: Config.StopSignal || undefined,
       exposedPorts: exposedOf(Config.ExposedPorts),
-      exitCode: hasEnded ? State.ExitCode : undefined,
+      exitCode: hasExitCode ? State.ExitCode : undefined,
       error: failure,
       oomKilled: State.OOMKilled || undefined,
     }),

@@ -263,11 +263,11 @@ export class DockerEngine implements Engine {
     }
   }
 
-  async stop(containerID: string, init: { readonly graceMs: number }): Promise<void> {
+  async stop(containerID: string, init: { readonly stopGraceMs: number }): Promise<void> {
     await this.#client.call("POST", `/containers/${containerID}/stop`, {
-      query: { t: Math.ceil(init.graceMs / 1000) },
+      query: { t: Math.ceil(init.stopGraceMs / 1000) },
       harmless: [304, 404],
-      timeoutMs: init.graceMs + STOP_MARGIN_MS,
+      timeoutMs: init.stopGraceMs + STOP_MARGIN_MS,
       ownConnection: true,
     });
   }

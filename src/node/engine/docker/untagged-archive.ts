@@ -70,7 +70,7 @@ export async function* withoutTags(
       if (rewrite === undefined) extendedSize = sizeOfRecords(body, name);
       yield Buffer.concat([block, rewrite ? rewritten(body, rewrite, name) : body]);
     } else {
-      if (!isExpected({ ...header, size })) throw unexpected(name);
+      if (!isAllowedEntry({ ...header, size })) throw unexpected(name);
       yield block;
       if (onSmallFile === undefined || size === 0 || size > MANIFEST_BYTES_MAX) {
         yield* reader.pass(size);
@@ -95,7 +95,7 @@ function headerOf(block: Buffer): Header {
   return { name, type, size: Number.parseInt(size, 8), target: text(157, 257) };
 }
 
-function isExpected({ name, type, size, target }: Header): boolean {
+function isAllowedEntry({ name, type, size, target }: Header): boolean {
   const form = name.replaceAll(DIGEST, "#");
   if (type === "0") return FILES.has(form);
   if (size !== 0) return false;

@@ -92,7 +92,7 @@ export function engineContract(name: string, harness: ContractHarness): void {
       assert.ok((running?.pid ?? 0) > 0);
       await harness.engine().start(containerID);
       await harness.handlesSignal?.(containerID);
-      await harness.engine().stop(containerID, { graceMs: DEADLINE_MS });
+      await harness.engine().stop(containerID, { stopGraceMs: DEADLINE_MS });
       const exited = await state(containerID);
       assert.equal(exited?.phase, "exited");
       assert.equal(exited?.exitCode, 7);
@@ -115,7 +115,7 @@ export function engineContract(name: string, harness: ContractHarness): void {
 
     it("kills what does not heed its stop signal", async () => {
       const containerID = await started("stubborn");
-      await harness.engine().stop(containerID, { graceMs: 1_000 });
+      await harness.engine().stop(containerID, { stopGraceMs: 1_000 });
       assert.equal((await state(containerID))?.exitCode, 137);
       await harness.engine().remove(containerID);
     });
@@ -124,9 +124,9 @@ export function engineContract(name: string, harness: ContractHarness): void {
       const containerID = await started("exit-3");
       await until(async () => (await state(containerID))?.phase === "exited");
       assert.equal((await state(containerID))?.exitCode, 3);
-      await harness.engine().stop(containerID, { graceMs: 1_000 });
+      await harness.engine().stop(containerID, { stopGraceMs: 1_000 });
       await harness.engine().remove(containerID);
-      await harness.engine().stop(containerID, { graceMs: 1_000 });
+      await harness.engine().stop(containerID, { stopGraceMs: 1_000 });
       await harness.engine().remove(containerID);
     });
 
@@ -156,7 +156,7 @@ export function engineContract(name: string, harness: ContractHarness): void {
       const received: ContainerEvent[] = [];
       const first = await started("forever");
       await listen(harness.engine(), received, { containerID: first, kind: "start" });
-      await harness.engine().stop(first, { graceMs: 10_000 });
+      await harness.engine().stop(first, { stopGraceMs: 10_000 });
       await harness.engine().remove(first);
       await listen(harness.engine(), received, { containerID: first, kind: "remove" });
       const kinds = received
@@ -194,7 +194,7 @@ export function engineContract(name: string, harness: ContractHarness): void {
         .logs(containerID, { ...ALL_LOGS, follow: true }, unread.signal);
       for await (const _ of stream) unread.abort();
       await harness.handlesSignal?.(containerID);
-      await harness.engine().stop(containerID, { graceMs: 1_000 });
+      await harness.engine().stop(containerID, { stopGraceMs: 1_000 });
       assert.equal((await reading).length, 2);
       await harness.engine().remove(containerID);
     });

@@ -83,7 +83,7 @@ export class FakeEngine implements Engine {
   /** The managed plugins. Tests replace the list. */
   plugins: EngineDescription["engine"]["plugins"] = [];
   /** How pulls of images on the node fail. */
-  pullFailure: [reason: string, isExpected: boolean] | undefined;
+  pullFailure: [reason: string, isUnpublished: boolean] | undefined;
   root: FileOwner = { uid: 0, gid: 0 };
   space: DiskSpace | undefined;
   #described = this.plugins;
@@ -241,12 +241,15 @@ export class FakeEngine implements Engine {
     if (program.exitCode !== undefined) this.#end(container, program.exitCode);
   }
 
-  async stop(containerID: string, { graceMs }: { readonly graceMs: number }): Promise<void> {
+  async stop(
+    containerID: string,
+    { stopGraceMs }: { readonly stopGraceMs: number },
+  ): Promise<void> {
     this.#check();
     const container = this.containers.get(containerID);
     if (container?.state.phase !== "running") return;
     await this.#init.before?.("stop", container.config.taskID);
-    this.graces.push(graceMs);
+    this.graces.push(stopGraceMs);
     this.#emit(container, "signal");
     const { stopsOnSignal = true, codeOnSignal = 143 } = this.#program(container.config);
     this.#end(container, stopsOnSignal ? codeOnSignal : 137);

@@ -91,7 +91,7 @@ export class SimEngine extends FakeEngine {
     void this.#run(program);
   }
 
-  override async stop(containerID: string, { graceMs }: { readonly graceMs: number }) {
+  override async stop(containerID: string, { stopGraceMs }: { readonly stopGraceMs: number }) {
     const program = this.programs.get((await this.inspect(containerID))?.taskID ?? "");
     if (program === undefined) return;
     const { taskID } = program.config;
@@ -103,8 +103,8 @@ export class SimEngine extends FakeEngine {
     const neededMs = program.isHanging
       ? Number.POSITIVE_INFINITY
       : duration(this.#random, stopMs / 10, stopMs);
-    await program.untilEnded(Math.min(neededMs, graceMs));
-    if (!program.hasEnded) this.exit(taskID, neededMs > graceMs ? 137 : codeOnSignal);
+    await program.untilEnded(Math.min(neededMs, stopGraceMs));
+    if (!program.hasEnded) this.exit(taskID, neededMs > stopGraceMs ? 137 : codeOnSignal);
   }
 
   override async remove(containerID: string): Promise<void> {

@@ -83,9 +83,9 @@ function refusalOf(
   nodeID: string,
 ): string | undefined {
   if (Holder === undefined) return "no node holds it. 'weft why' on a manager has the reason";
-  const isAway = ({ nodeID: id, state }: GossipReport["members"][number]) =>
+  const isMissingInGossip = ({ nodeID: id, state }: GossipReport["members"][number]) =>
     id === Holder.ID && state !== "alive";
-  if (backend.member()?.gossip().members.some(isAway) === true) {
+  if (backend.member()?.gossip().members.some(isMissingInGossip) === true) {
     return `the daemon of its holder ${Holder.Hostname} does not answer`;
   }
   const target = Standby.find(({ ID }) => ID === nodeID);

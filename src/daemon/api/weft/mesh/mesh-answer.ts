@@ -6,7 +6,7 @@ import type { FloatingAddressAnswer } from "./floating-answer.ts";
  * The state of an endpoint in a node's kernel. `hidden`: new connections are not forwarded to it, because it is
  * starting, has ended or cannot be reached from this node.
  */
-export type KernelState = "live" | "draining" | "hidden";
+export type StateInKernel = "live" | "draining" | "hidden";
 
 export interface MeshAnswer {
   /** The endpoint revision that the managers have sent. */
@@ -77,7 +77,7 @@ export interface MeshEndpointAnswer {
 }
 
 export interface MeshKernelAnswer {
-  readonly State: KernelState;
+  readonly State: StateInKernel;
   /** A live endpoint's share of the node's new connections, or of a sticky service's clients. Only with `Balance`. */
   readonly Percent?: number;
   /** TCP connections that are open. */

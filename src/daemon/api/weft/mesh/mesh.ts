@@ -22,12 +22,12 @@ import type { Answer, ApiCall } from "../../request/call.ts";
 import { encodeCause } from "../reports/cause-answer.ts";
 import { floatingAddresses } from "./floating.ts";
 import type {
-  KernelState,
   MeshAnswer,
   MeshEndpointAnswer,
   MeshKernelAnswer,
   MeshNodeAnswer,
   MeshServiceAnswer,
+  StateInKernel,
   UnansweredPort,
 } from "./mesh-answer.ts";
 import { type KnownCluster, meshSourceOf } from "./mesh-source.ts";
@@ -181,7 +181,7 @@ function stateIn(
   { live, routed }: KernelIndex,
   endpoint: MeshEndpoint,
   port: MeshPort,
-): KernelState {
+): StateInKernel {
   const here = live.get(keyOfSharer(port));
   if (here?.has(endpoint.address) === true) return "live";
   // A node also keeps the route to an endpoint that it cannot reach, while the managers want it live.

@@ -113,15 +113,15 @@ export class ListenerWatch {
   async #watch(pid: number, signal: AbortSignal): Promise<void> {
     const { clock } = this.#components;
     const first = await this.#look(pid);
-    if (this.#isOver(signal)) return;
+    if (this.#mustEndWatch(signal)) return;
     this.#hasLooked = true;
     this.#accept(first);
     let changedAt = clock.monotonic();
     for (let changes = 0; ; ) {
       await this.#pause(this.#pauseMs(changes, changedAt), signal);
-      if (this.#isOver(signal)) return;
+      if (this.#mustEndWatch(signal)) return;
       const change = await this.#findChange(pid, signal);
-      if (this.#isOver(signal)) return;
+      if (this.#mustEndWatch(signal)) return;
       if (change === undefined) continue;
       this.#accept(change);
       changes += 1;
@@ -177,7 +177,7 @@ export class ListenerWatch {
   }
 
   /** A program that stops closes its sockets, which is no fault. */
-  #isOver(signal: AbortSignal): boolean {
+  #mustEndWatch(signal: AbortSignal): boolean {
     const { task, status, assigned } = this.#components.machine;
     const isEnding = mustStop(task.desiredState) || status.unhealthy || status.interrupted;
     return signal.aborted || !assigned || isEnding === true || isTerminal(status.state);

@@ -12,7 +12,7 @@ import { CHANGES_MAX, RESTLESS_MS, STEADY_READ_MS } from "./listener-watch.ts";
 import type { OutputWatch } from "./output-watch.ts";
 import { tcpListenersOf } from "./port-comparison.ts";
 import type { TaskProbes } from "./task-probes.ts";
-import { findingsOf, has, type Sample, TaskProblems } from "./task-problems.ts";
+import { findingsOf, hasProblem, type Sample, TaskProblems } from "./task-problems.ts";
 
 /** The pause between two looks at a task that is new or has a problem. */
 export const CLOSE_LOOK_MS = 5_000;
@@ -120,26 +120,26 @@ export class ProblemWatch {
   async #denials(containerID: string, look: number, elapsedMs: number): Promise<readonly Sample[]> {
     const { machine, output, clock } = this.#components;
     const { mounts, secrets, configs, readOnly } = machine.task.spec.containerSpec;
-    const isSuspected = has(this.#problems.suspected, "denied");
+    const isSuspected = hasProblem(this.#problems.suspected, "denied");
     if (!(mounts || secrets || configs || readOnly) || !(isSuspected || LOG_LOOKS.includes(look)))
       return [];
     const lines = await output.linesSince(containerID, isSuspected ? clock.now() - elapsedMs : 0);
     const errorLines = lines.filter((line) => ACCESS_ERROR.test(line));
     if (errorLines.length === 0) return [];
     // Later lines differ in their times, and each would be stored.
-    if (!has(this.#problems.lasting, "denied")) this.#errorLines = [...new Set(errorLines)];
+    if (!hasProblem(this.#problems.lasting, "denied")) this.#errorLines = [...new Set(errorLines)];
     return [{ problem: { kind: "denied" }, isPresent: true }];
   }
 
   async #lastingFindings(pid: number): Promise<FindingsChange> {
     const { lasting } = this.#problems;
-    const servers = has(lasting, "refusing")
+    const servers = hasProblem(lasting, "refusing")
       ? await this.#components.processes.servers(pid)
       : undefined;
     return {
       ...findingsOf(lasting),
       refusing: servers && { listeners: tcpListenersOf(servers.listeners) },
-      logLines: has(lasting, "denied") ? this.#errorLines : undefined,
+      logLines: hasProblem(lasting, "denied") ? this.#errorLines : undefined,
     };
   }
 

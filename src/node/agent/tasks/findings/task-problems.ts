@@ -46,7 +46,7 @@ export class TaskProblems {
   }
 }
 
-export function has(problems: readonly TaskProblem[], kind: TaskProblem["kind"]): boolean {
+export function hasProblem(problems: readonly TaskProblem[], kind: TaskProblem["kind"]): boolean {
   return problems.some((problem) => problem.kind === kind);
 }
 
@@ -62,7 +62,7 @@ export function findingsOf(problems: readonly TaskProblem[]): FindingsChange {
         one.kind === "unreached" ? { address: one.address, port: one.port } : [],
       ),
     ),
-    throttled: has(problems, "throttled") || undefined,
-    needsManager: has(problems, "needs-manager") || undefined,
+    throttled: hasProblem(problems, "throttled") || undefined,
+    needsManager: hasProblem(problems, "needs-manager") || undefined,
   };
 }

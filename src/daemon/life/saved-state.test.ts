@@ -3,13 +3,13 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { type NodeState, NodeStateFile, rememberedManagers } from "./node-state.ts";
+import { rememberedManagers, type SavedState, SavedStateFile } from "./saved-state.ts";
 
 test("what a node remembers comes back, from files of before its tunnels had an address as well", () => {
   const directory = mkdtempSync(join(tmpdir(), "weft-node-state-"));
   try {
-    const file = new NodeStateFile(directory);
-    const state: NodeState = {
+    const file = new SavedStateFile(directory);
+    const state: SavedState = {
       nodeID: "n",
       role: "worker",
       managers: ["10.0.0.1:2377"],

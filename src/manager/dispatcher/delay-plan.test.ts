@@ -4,16 +4,16 @@ import type { TaskID } from "../../base/ids.ts";
 import { CONFIRMATION_MS_MAX, LAST_TASK_MS_MAX } from "../../shared/mesh/stop-limits.ts";
 import {
   type DelayFacts,
-  type Delays,
+  type DelaysByTask,
   delayedTasks,
   nextDelayDeadline,
   overdueTasks,
   planDelays,
-} from "./drain.ts";
+} from "./delay-plan.ts";
 
 const T1 = "t1" as TaskID;
 const T2 = "t2" as TaskID;
-const NONE: Delays = new Map();
+const NONE: DelaysByTask = new Map();
 
 function facts(init: Partial<DelayFacts>): DelayFacts {
   return {

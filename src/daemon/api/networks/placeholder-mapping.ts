@@ -20,7 +20,7 @@ import { withAliases } from "./aliases.ts";
 /** The maximum of cached placeholders. An older one is found again by its name. */
 const IDS_MAX = 1_000;
 
-export class PlaceholderNetworks {
+export class PlaceholderMapping {
   /** The cluster's networks that this node knows. */
   readonly #networks: readonly Network[];
   /** IDs of the cluster's networks by ID of the placeholder. */
@@ -42,11 +42,11 @@ export class PlaceholderNetworks {
   }
 
   /** Reads the Engine's networks. Outside a cluster there are no placeholders. */
-  static async read(call: ApiCall): Promise<PlaceholderNetworks> {
+  static async read(call: ApiCall): Promise<PlaceholderMapping> {
     const { backend } = call.context;
-    if (backend.status().state === "inactive") return new PlaceholderNetworks([], []);
+    if (backend.status().state === "inactive") return new PlaceholderMapping([], []);
     const local = await engineNetworks(call);
-    return new PlaceholderNetworks(backend.networks(), local);
+    return new PlaceholderMapping(backend.networks(), local);
   }
 
   /**

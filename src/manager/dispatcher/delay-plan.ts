@@ -11,7 +11,7 @@ import type { Snapshot } from "../store/store.ts";
  */
 export const REJOIN_MS_MAX = 5_000;
 
-export interface Delay {
+export interface StopDelay {
   /** The first endpoint revision without the task among the live endpoints. */
   readonly revision: number;
   /** Monotonic milliseconds. */
@@ -19,10 +19,10 @@ export interface Delay {
   /** The end of the wait for nodes without a session. */
   readonly absentUntil: number;
   /** A node that connects later does not begin the delay again. */
-  readonly isOver: boolean;
+  readonly isLifted: boolean;
 }
 
-export type Delays = ReadonlyMap<TaskID, Delay>;
+export type DelaysByTask = ReadonlyMap<TaskID, StopDelay>;
 
 export interface DelayFacts {
   /** Tasks with connections that must stop, or are unhealthy. Delays of other tasks are dropped. */
@@ -38,43 +38,45 @@ export interface DelayFacts {
   readonly now: number;
 }
 
-export function planDelays(before: Delays, facts: DelayFacts): Delays {
+export function planDelays(before: DelaysByTask, facts: DelayFacts): DelaysByTask {
   const confirmed = Math.min(...facts.applied);
-  const after = new Map<TaskID, Delay>();
+  const after = new Map<TaskID, StopDelay>();
   for (const taskID of facts.stopping) {
     const delay = before.get(taskID) ?? {
       revision: facts.revision,
       until: facts.now + CONFIRMATION_MS_MAX,
       absentUntil: facts.now + (facts.isLast(taskID) ? LAST_TASK_MS_MAX : CONFIRMATION_MS_MAX),
-      isOver: false,
+      isLifted: false,
     };
     const isExpecting = facts.now < Math.min(facts.expectedUntil, delay.absentUntil);
     const isConfirmed = !isExpecting && confirmed >= delay.revision;
-    const isOver = delay.isOver || isConfirmed || facts.now >= delay.until;
-    after.set(taskID, { ...delay, isOver });
+    const isLifted = delay.isLifted || isConfirmed || facts.now >= delay.until;
+    after.set(taskID, { ...delay, isLifted });
   }
   return after;
 }
 
 /** Tasks that wait for the confirmation of a node. */
-export function delayedTasks(delays: Delays): ReadonlySet<TaskID> {
-  return new Set([...delays].filter(([, delay]) => !delay.isOver).map(([taskID]) => taskID));
+export function delayedTasks(delays: DelaysByTask): ReadonlySet<TaskID> {
+  return new Set([...delays].filter(([, delay]) => !delay.isLifted).map(([taskID]) => taskID));
 }
 
 /** Tasks whose delay is over, and whose release is not in the store yet. */
-export function unrecordedReleases(delays: Delays, snapshot: Snapshot): readonly TaskID[] {
+export function unrecordedReleases(delays: DelaysByTask, snapshot: Snapshot): readonly TaskID[] {
   return [...delays]
-    .filter(([taskID, { isOver }]) => isOver && snapshot.get("task", taskID)?.isReleased !== true)
+    .filter(
+      ([taskID, { isLifted }]) => isLifted && snapshot.get("task", taskID)?.isReleased !== true,
+    )
     .map(([taskID]) => taskID);
 }
 
 /** When a delay ends without an event. Undefined without delays. */
 export function nextDelayDeadline(
-  delays: Delays,
+  delays: DelaysByTask,
   { now, expectedUntil }: Pick<DelayFacts, "now" | "expectedUntil">,
 ): number | undefined {
   const deadlines = [...delays.values()]
-    .filter((delay) => !delay.isOver)
+    .filter((delay) => !delay.isLifted)
     .map(({ until, absentUntil }) => {
       const absentEnd = Math.min(expectedUntil, absentUntil);
       return now < absentEnd ? absentEnd : until;
@@ -83,8 +85,8 @@ export function nextDelayDeadline(
 }
 
 /** Tasks whose delay has reached its limit. */
-export function overdueTasks(delays: Delays, now: number): readonly TaskID[] {
+export function overdueTasks(delays: DelaysByTask, now: number): readonly TaskID[] {
   return [...delays]
-    .filter(([, { isOver, until }]) => !isOver && now >= until)
+    .filter(([, { isLifted, until }]) => !isLifted && now >= until)
     .map(([taskID]) => taskID);
 }

@@ -15,7 +15,7 @@ import { storeDirectory } from "../../manager/store/open-store.ts";
 const FORMAT: FileFormat = { current: 1, since: "0.1.0", migrations: [] };
 
 const texts = v.pipe(v.array(v.string()), v.readonly());
-const nodeState = v.object({
+const savedState = v.object({
   nodeID: v.string(),
   role: v.picklist(["worker", "manager"]),
   /** `address:port` of the managers, in the order in which the node tries them. */
@@ -41,7 +41,7 @@ const nodeState = v.object({
   /** The interface that has had `dataPathAddr`. Absent for an address that a router translates to this host. */
   dataPathInterface: v.exactOptional(v.string()),
 });
-export type NodeState = Readonly<v.InferOutput<typeof nodeState>>;
+export type SavedState = Readonly<v.InferOutput<typeof savedState>>;
 
 export const RESET_ADVICE =
   "'weft reset --force' takes this host out of its cluster: it deletes the host's tasks and, on a manager, " +
@@ -68,7 +68,7 @@ export function rememberedManagers(
   return [...new Set([...advertised, ...known])].slice(0, MANAGERS_MAX);
 }
 
-export class NodeStateFile {
+export class SavedStateFile {
   readonly #path: string;
 
   constructor(dataDir: string) {
@@ -76,12 +76,12 @@ export class NodeStateFile {
   }
 
   /** Undefined if this node is in no cluster. */
-  read(): NodeState | undefined {
+  read(): SavedState | undefined {
     const text = readIfPresent(this.#path);
-    return text === undefined ? undefined : decodeNodeState(text, this.#path);
+    return text === undefined ? undefined : decodeSavedState(text, this.#path);
   }
 
-  write(state: NodeState): void {
+  write(state: SavedState): void {
     makePrivateDirectory(dirname(this.#path));
     writeFileAtomic(
       this.#path,
@@ -94,10 +94,10 @@ export class NodeStateFile {
   }
 }
 
-function decodeNodeState(text: string, path: string): NodeState {
+function decodeSavedState(text: string, path: string): SavedState {
   try {
     const { format: _format, needs: _needs, ...value } = readFormatted(path, text, FORMAT);
-    if (v.is(nodeState, value)) return value;
+    if (v.is(savedState, value)) return value;
   } catch (error) {
     if (error instanceof NewerFormatError) throw error;
     // The message below says how to repair it.
