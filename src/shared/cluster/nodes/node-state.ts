@@ -1,0 +1,143 @@
+/**
+ * A node's state as the managers know it, and what that state means for a task on the node. The store has only Docker's
+ * `ready`, `unknown` and `down`, with a message for users. `nodeStateOf` alone interprets that message.
+ */
+import { defined } from "../../../base/data/defined.ts";
+import type { Node, NodeStatus, Task } from "../objects.ts";
+
+/** A node's availability is a user's choice, and no part of its state. */
+export type NodeState =
+  /** The node has a session, and its Engine answers. */
+  | { readonly kind: "ready" }
+  /** The node has its certificate, and has had no session. Its join is not finished, or has failed. */
+  | { readonly kind: "never connected"; readonly hasTimedOut: boolean }
+  /** The node has lost its session a short time ago, as in a restart of its daemon or of the manager. */
+  | ({ readonly kind: "reconnecting" } & WithoutSession)
+  /** The daemon has been away for longer than a restart takes. Tasks continue, but none starts or stops. */
+  | ({ readonly kind: "daemon away"; readonly lostTasks: readonly string[] } & WithoutSession)
+  /** The node has a session, and its Engine does not answer. With `live-restore`, some tasks survive that. */
+  | { readonly kind: "Engine away"; readonly survivingTasks?: readonly string[] }
+  /** The host has crashed or is cut off. On a hung host only the kernel answers. */
+  | { readonly kind: "unreachable"; readonly isHung: boolean }
+  /** The node has left the cluster. It is listed until a user removes it, and its host joins again as a new node. */
+  | { readonly kind: "left" }
+  | { readonly kind: "removed" };
+
+interface WithoutSession {
+  /** The host does not answer either. Only a raised `--dispatcher-heartbeat` keeps it from being unreachable. */
+  readonly isHostSilent: boolean;
+  /** Set if the Engine was away before the session ended: the tasks that still ran. */
+  readonly survivingTasks?: readonly string[];
+}
+
+/** Managers of other releases store and read these texts too, so they must not change. */
+export const STATUS_MESSAGES = {
+  left: "the node left the swarm",
+  hung: "the node hangs: its kernel answers, its programs do not",
+  silentHost: "the node does not answer, and keeps its tasks for three heartbeat periods",
+} as const;
+
+type StoredState = Pick<Node, "description"> & { readonly status: Omit<NodeStatus, "addr"> };
+
+const READY: NodeState = { kind: "ready" };
+
+export function nodeStateOf(node: StoredState | undefined): NodeState {
+  if (node === undefined) return { kind: "removed" };
+  const { state, message, lostTasks } = node.status;
+  if (state === "ready") return READY;
+  if (state === "down" && message === STATUS_MESSAGES.left) return { kind: "left" };
+  const isHostSilent = message === STATUS_MESSAGES.silentHost;
+  if (node.description === undefined)
+    return { kind: "never connected", hasTimedOut: state === "down" };
+  const { runtimeProblem: engineProblem, survivingTasks } = node.description;
+  if (state === "down") {
+    return engineProblem !== undefined && message === engineProblem
+      ? { kind: "Engine away", ...defined({ survivingTasks }) }
+      : { kind: "unreachable", isHung: message === STATUS_MESSAGES.hung };
+  }
+  const known: WithoutSession =
+    engineProblem === undefined
+      ? { isHostSilent }
+      : { isHostSilent, survivingTasks: survivingTasks ?? [] };
+  return lostTasks === undefined
+    ? { kind: "reconnecting", ...known }
+    : { kind: "daemon away", lostTasks, ...known };
+}
+
+export type Presence =
+  /** The task's stored status counts. That includes a task that has no node yet. */
+  | "present"
+  /** Nothing shows that the task still runs or can start. It may return with its node. */
+  | "absent"
+  /** The task's node has left or was removed, so nobody will report the task's end. */
+  | "orphaned";
+
+/** `node` is the task's own node. */
+export function presenceOf(task: Task, node: Node | undefined): Presence {
+  if (task.nodeID === undefined) return "present";
+  const state = nodeStateOf(node);
+  switch (state.kind) {
+    case "ready":
+      return "present";
+    case "never connected":
+      return state.hasTimedOut ? "absent" : "present";
+    case "reconnecting":
+      return state.survivingTasks?.includes(task.id) === false ? "absent" : "present";
+    case "daemon away": {
+      const answers = task.status.state === "running" && !state.lostTasks.includes(task.id);
+      return answers && state.survivingTasks?.includes(task.id) !== false ? "present" : "absent";
+    }
+    case "Engine away":
+      return state.survivingTasks?.includes(task.id) === true ? "present" : "absent";
+    case "unreachable":
+      return "absent";
+    case "left":
+    case "removed":
+      return "orphaned";
+  }
+}
+
+/** `presenceOf` for a caller that has all nodes by their IDs. */
+export function presenceIn(nodes: ReadonlyMap<string, Node>, task: Task): Presence {
+  return presenceOf(task, nodes.get(task.nodeID ?? ""));
+}
+
+/** Whether the node is not drained, and could start a task now or after it has reconnected. A pause does not count. */
+export function canHostTasks(node: Node | undefined): boolean {
+  switch (nodeStateOf(node).kind) {
+    case "ready":
+    case "reconnecting":
+      return node?.spec.availability !== "drain";
+    case "never connected":
+    case "daemon away":
+    case "Engine away":
+    case "unreachable":
+    case "left":
+    case "removed":
+      return false;
+  }
+}
+
+/** Whether a user has declared that no task should wait for the node. */
+export function isDrainedOrGone(node: Node | undefined): boolean {
+  const { kind } = nodeStateOf(node);
+  return kind === "left" || kind === "removed" || node?.spec.availability === "drain";
+}
+
+/** Whether the node has failed with all of its tasks. */
+export function servesNothing(state: NodeState): boolean {
+  switch (state.kind) {
+    case "ready":
+    case "reconnecting":
+    case "daemon away":
+      return false;
+    case "never connected":
+      return state.hasTimedOut;
+    case "Engine away":
+      return state.survivingTasks === undefined;
+    case "unreachable":
+    case "left":
+    case "removed":
+      return true;
+  }
+}
