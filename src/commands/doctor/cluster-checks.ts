@@ -4,7 +4,7 @@ import { LOSSY_PERCENT } from "../../kernel/system/ping-loss.ts";
 import { SKEW_MS_MAX } from "../../manager/dispatcher/nodes/network-messages.ts";
 import { hiddenRoutes, hiddenRouteText } from "../../shared/cluster/networks/hidden-routes.ts";
 import { subnetsOverlap } from "../../shared/cluster/networks/subnet-overlap.ts";
-import { LEFT_MESSAGE } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
 import { riskText, STAY_ADVICE } from "../../shared/cluster/volumes/local-volumes.ts";
 import { CLOSED_PORTS } from "../../shared/mesh/gossip-report.ts";
 import { LINK, TABLE, vxlanOverhead } from "../../shared/mesh/kernel-names.ts";
@@ -96,7 +96,7 @@ function isOwnWarning(message: string, { member }: HostFacts): boolean {
 /** Only managers see the clocks, addresses and certificates of all nodes, so their reports count here. */
 function node({ hostname, state, message }: NodeFacts): Finding[] {
   const fix =
-    message === LEFT_MESSAGE
+    nodeStateOf({ status: { state: "down", message } }).kind === "left"
       ? "if 'weft volume ls' shows data there, let the host join again. Otherwise remove it from the list: 'docker node rm' with its ID"
       : "run 'weft doctor' on that host too";
   if (message !== "") return [warn(`node ${hostname}`, message, fix)];

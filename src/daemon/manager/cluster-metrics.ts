@@ -6,14 +6,14 @@ import type { Cause } from "../../manager/causes/cause.ts";
 import { type Diagnosis, diagnoser } from "../../manager/causes/diagnosis.ts";
 import { hostProblemsOf } from "../../manager/causes/nodes/host-causes.ts";
 import type { Snapshot } from "../../manager/store/store.ts";
-import type { Node, NodeState } from "../../shared/cluster/objects.ts";
+import type { DockerNodeState, Node } from "../../shared/cluster/objects.ts";
 import { statusOfService } from "../api/services/service-view.ts";
 import { hostCertificateFamilies } from "./host-certificate-metrics.ts";
 import { scaleFamilies } from "./scale-metrics.ts";
 import { scheduleFamilies } from "./schedule-metrics.ts";
 import { volumeFamilies } from "./volume-metrics.ts";
 
-const NODE_STATES: readonly NodeState[] = ["ready", "unknown", "disconnected", "down"];
+const DOCKER_STATES: readonly DockerNodeState[] = ["ready", "unknown", "disconnected", "down"];
 
 /** The leader does other work after this many tasks and services, which take about 10 ms. */
 const OBJECTS_PER_TURN = 1_000;
@@ -80,7 +80,7 @@ function nodeFamilies(snapshot: Snapshot): readonly MetricFamily[] {
   return [
     metric(
       "weft_nodes",
-      NODE_STATES.map((state) => ({
+      DOCKER_STATES.map((state) => ({
         labels: { state },
         value: nodes.filter(({ status }) => status.state === state).length,
       })),

@@ -15,7 +15,7 @@ import type { Snapshot } from "../../manager/store/store.ts";
 import type { NodeIdentity } from "../../shared/certificates/identity.ts";
 import type { NodeCertificates } from "../../shared/certificates/node-certificates.ts";
 import { type ManagerWarning, warningText } from "../../shared/cluster/nodes/manager-warning.ts";
-import { hasLeft } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
 import { DEFAULT_MANAGER_PORT, parseHostPort } from "../host/addresses.ts";
 import { type LaterManager, LaterManagerFile } from "./later-manager-file.ts";
 import { callManager } from "./manager-calls.ts";
@@ -93,7 +93,8 @@ export class PastCheck {
   async #askAbsent(): Promise<void> {
     for (const node of this.#doubtedStore()?.list("node") ?? []) {
       const { id, status } = node;
-      if (status.state !== "ready" && !hasLeft(node)) await this.#question(id, status.addr);
+      if (status.state !== "ready" && nodeStateOf(node).kind !== "left")
+        await this.#question(id, status.addr);
     }
   }
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import type { NetworkID } from "../../base/ids.ts";
-import type { EndpointSpec, NodeState, PortConfig } from "../../shared/cluster/objects.ts";
+import type { DockerNodeState, EndpointSpec, PortConfig } from "../../shared/cluster/objects.ts";
 import { isTaskDirty } from "../../shared/cluster/tasks/task-dirty.ts";
 import { isOver } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import {
@@ -714,7 +714,7 @@ async function smallNetwork() {
       for (const { id } of tx.tasksOfService(name)) tx.delete("task", id);
       tx.delete("service", name);
     });
-  const setState = (state: NodeState) =>
+  const setState = (state: DockerNodeState) =>
     cluster.change((tx) => tx.put("node", makeNode({ id: "n2", state })));
   const statusOf = (id: string) => cluster.store.view().get("task", id)?.status;
   const ipam = { driver: "default", config: [{ subnet: "10.0.9.0/29", gateway: "10.0.9.1" }] };

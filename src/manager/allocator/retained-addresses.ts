@@ -5,7 +5,9 @@
  *
  * The record is in memory. A new leader knows only the addresses that are in use when it begins.
  */
-import { hasNeverConnected } from "../../shared/cluster/tasks/task-lifecycle.ts";
+
+import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
+import type { Node } from "../../shared/cluster/objects.ts";
 import type { KeptSnapshot, ObjectsByKind } from "../store/store.ts";
 import { type Addresses, addressesOf, type Holder } from "./object-addresses.ts";
 
@@ -31,9 +33,7 @@ export class AbsentNodes {
   #known = new Map<string, KeptSnapshot>();
 
   follow(now: KeptSnapshot): void {
-    const absent = now
-      .list("node")
-      .filter((node) => node.status?.state === "unknown" && !hasNeverConnected(node));
+    const absent = now.list("node").filter(forwardsByOldMesh);
     this.#known = new Map(absent.map(({ id }) => [id, this.#known.get(id) ?? now]));
   }
 
@@ -69,4 +69,10 @@ function formerHolders<K extends Holder>(
       return [];
     }
   });
+}
+
+function forwardsByOldMesh(node: Node): boolean {
+  // A damaged node has no status.
+  const kind = node.status && nodeStateOf(node).kind;
+  return kind === "reconnecting" || kind === "daemon away";
 }

@@ -13,8 +13,8 @@ import type { Logger } from "../../base/logger.ts";
 import { newKeyAndRequest } from "../../shared/certificates/certificate-request.ts";
 import { certificatesIn } from "../../shared/certificates/pem.ts";
 import { type Issuer, isSameIssuer, issuerOf } from "../../shared/certificates/tls-info.ts";
+import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
 import type { Cluster, ExternalCASpec, Node, RootRotation } from "../../shared/cluster/objects.ts";
-import { hasLeft } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import type { Store } from "../store/store.ts";
 import {
   addCAKey,
@@ -251,11 +251,11 @@ export class RootRotator implements Startable {
         const rootCACertificate = rootRotation.certificate;
         const issuer = issuerOf(rootCACertificate);
         const isTurned = (node: Node) =>
-          hasLeft(node) || hasTurned(node, rootCACertificate, issuer);
+          nodeStateOf(node).kind === "left" || hasTurned(node, rootCACertificate, issuer);
         if (!tx.list("node").every(isTurned)) return false;
         // Docker's CLI waits until each listed node shows the new root.
         const tlsInfo = { ...issuer, trustRoot: rootCACertificate };
-        for (const node of tx.list("node").filter(hasLeft)) {
+        for (const node of tx.list("node").filter((each) => nodeStateOf(each).kind === "left")) {
           const { description } = node;
           if (description !== undefined)
             tx.put("node", { ...node, description: { ...description, tlsInfo } });

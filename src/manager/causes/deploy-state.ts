@@ -1,6 +1,7 @@
 /** Decides whether a service's last deploy is over, for `weft why --wait`. Pure. */
 
 import { onceForEach } from "../../base/data/memo.ts";
+import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
 import { isUnderWay, isUnfinished, type Service, type Task } from "../../shared/cluster/objects.ts";
 import { canaryWaitOf } from "../../shared/cluster/services/canary.ts";
 import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
@@ -97,7 +98,7 @@ function hasSurplus(subject: Subject): boolean {
 }
 
 function isReported({ snapshot }: Subject, task: Task): boolean {
-  return nodeOf(snapshot, task)?.status.state === "ready";
+  return nodeStateOf(nodeOf(snapshot, task)).kind === "ready";
 }
 
 function contextOf({ snapshot, service }: Subject): ServiceOnNodes {

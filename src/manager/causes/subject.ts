@@ -1,7 +1,8 @@
 /** One service with its tasks, as all finders of causes see it. */
 import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
+import { canHostTasks, presenceOf } from "../../shared/cluster/nodes/node-state.ts";
 import type { Node, Service, Task } from "../../shared/cluster/objects.ts";
-import { isDownWith, isUsable, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { type Slot, slotsOf } from "../orchestrator/slots/slots.ts";
 import type { Snapshot } from "../store/store.ts";
 import { type Cause, cause } from "./cause.ts";
@@ -25,7 +26,8 @@ export function subjectOf(snapshot: Snapshot, service: Service, nowMs: number): 
     iteration === undefined ? all : all.filter(({ jobIteration }) => jobIteration === iteration);
   const wanted = tasks.filter(isWanted);
   const running = wanted.filter(
-    (task) => task.status.state === "running" && !isDownWith(task, nodeOf(snapshot, task)),
+    (task) =>
+      task.status.state === "running" && presenceOf(task, nodeOf(snapshot, task)) === "present",
   );
   const slots = slotsOf(tasks).filter((slot) => !isHistory(snapshot, service, slot));
   return { snapshot, nowMs, service, slots, wanted, running };
@@ -35,7 +37,11 @@ export function subjectOf(snapshot: Snapshot, service: Service, nowMs: number): 
 function isHistory(snapshot: Snapshot, { spec }: Service, { slotOrNode, wanted }: Slot): boolean {
   if (wanted.length > 0 || !("nodeID" in slotOrNode)) return false;
   const node = snapshot.get("node", slotOrNode.nodeID);
-  return !isUsable(node) || !meetsExpressions(spec.taskTemplate.placement?.constraints, node);
+  return (
+    node === undefined ||
+    !canHostTasks(node) ||
+    !meetsExpressions(spec.taskTemplate.placement?.constraints, node)
+  );
 }
 
 export function nodeOf(snapshot: Snapshot, { nodeID }: Task): Node | undefined {

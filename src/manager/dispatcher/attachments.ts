@@ -16,8 +16,8 @@ import {
 import { type AttachmentID, type NodeID, newID } from "../../base/ids.ts";
 import { withoutPrefixLength } from "../../base/net/ip-address.ts";
 import { isLocal } from "../../shared/cluster/networks/network-properties.ts";
+import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
 import type { Network, Node } from "../../shared/cluster/objects.ts";
-import { hasLeft } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import type { Attach, AttachedSchema, Holder } from "../../shared/protocol/gen/weft_pb.ts";
 import { encodeNetwork } from "../../shared/protocol/wire/objects.ts";
 import { hasEncryption, whyUnableToEncrypt } from "../store/queries/encryption.ts";
@@ -160,7 +160,7 @@ export class Attachments {
     await this.#store.update((tx) => {
       for (const { id, nodeID } of tx.list("attachment")) {
         const node = tx.get("node", nodeID);
-        if (node === undefined || hasLeft(node)) tx.delete("attachment", id);
+        if (node === undefined || nodeStateOf(node).kind === "left") tx.delete("attachment", id);
       }
     });
   }

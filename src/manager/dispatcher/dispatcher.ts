@@ -14,13 +14,8 @@ import type { Logger } from "../../base/logger.ts";
 import { type EndpointProbe, tcpEndpointProbe } from "../../base/net/endpoint-probe.ts";
 import type { NodeIdentity } from "../../shared/certificates/identity.ts";
 import { KEEPER_PROBES } from "../../shared/cluster/nodes/node-features.ts";
-import { isTaskStateAtLeast, type Task } from "../../shared/cluster/objects.ts";
-import {
-  hasLeft,
-  hasNeverConnected,
-  isHung,
-  lacksRuntime,
-} from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
+import { isTaskStateAtLeast, type Node, type Task } from "../../shared/cluster/objects.ts";
 import type { KernelQuestion } from "../../shared/mesh/kernel-mesh.ts";
 import { meshOf } from "../../shared/mesh/mesh-table.ts";
 import type { TraceQuestion } from "../../shared/mesh/trace-result.ts";
@@ -185,16 +180,7 @@ export class Dispatcher implements Startable {
    */
   async start({ isElected = false } = {}): Promise<void> {
     // Comes first. Any write starts a pass, which would otherwise expect no confirmations and release every stopping task.
-    for (const node of this.#store.view().list("node")) {
-      const { id, status } = node;
-      if (isElected && status.state === "ready") this.#liveness.remember(id, "ready");
-      else if (status.state !== "down" || lacksRuntime(node))
-        this.#liveness.remember(id, "awaited");
-      else if (!hasLeft(node)) {
-        const downMs = Math.max(0, this.#clock.now() - Date.parse(node.updatedAt));
-        this.#liveness.remember(id, isHung(node) ? "hung" : "down", downMs);
-      }
-    }
+    for (const node of this.#store.view().list("node")) this.#watchStored(node, isElected);
     this.#unsubscribe = this.#store.subscribe((event) => this.#onEvent(event));
     try {
       if (!isElected) await markAllUnknown(this.#store);
@@ -207,6 +193,28 @@ export class Dispatcher implements Startable {
     this.#reports.maskStoredErrors();
     this.#updates.markAll();
     this.#diagnosis.start();
+  }
+
+  /** Begins to watch a node in the state that the previous leader has stored. */
+  #watchStored(node: Node, isElected: boolean): void {
+    const state = nodeStateOf(node);
+    const downMs = Math.max(0, this.#clock.now() - Date.parse(node.updatedAt));
+    switch (state.kind) {
+      case "ready":
+        return this.#liveness.remember(node.id, isElected ? "ready" : "awaited");
+      case "never connected":
+        if (state.hasTimedOut) return this.#liveness.remember(node.id, "down", downMs);
+        return this.#liveness.remember(node.id, "awaited");
+      case "reconnecting":
+      case "daemon away":
+      case "Engine away":
+        return this.#liveness.remember(node.id, "awaited");
+      case "unreachable":
+        return this.#liveness.remember(node.id, state.isHung ? "hung" : "down", downMs);
+      case "left":
+      case "removed":
+        return;
+    }
   }
 
   async stop(): Promise<void> {
@@ -327,7 +335,7 @@ export class Dispatcher implements Startable {
       this.#updates.markNode(object.id);
       this.#diagnosis.markDirty();
       // A join can fail before the first session. Without a watch, the node would stay `unknown` for ever.
-      if (change.action === "create" && hasNeverConnected(object))
+      if (change.action === "create" && nodeStateOf(object).kind === "never connected")
         this.#liveness.remember(object.id, "awaited");
       if (change.action === "remove") this.#frames.onNodeRemoved(object);
       if (change.action !== "update") continue;

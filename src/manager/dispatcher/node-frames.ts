@@ -15,8 +15,8 @@ import {
 import type { NodeID } from "../../base/ids.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { NodeIdentity } from "../../shared/certificates/identity.ts";
+import { nodeStateOf, STATUS_MESSAGES } from "../../shared/cluster/nodes/node-state.ts";
 import type { Node } from "../../shared/cluster/objects.ts";
-import { hasLeft, LEFT_MESSAGE } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { STATUSES_PER_REPORT_MAX } from "../../shared/protocol/assignment.ts";
 import type { AgentFrame, Attach, Hello, Report } from "../../shared/protocol/gen/weft_pb.ts";
 import { decodeDescription, decodeVolumeWriter } from "../../shared/protocol/wire/objects.ts";
@@ -263,7 +263,8 @@ export class NodeFrames {
     try {
       const node = memberOf(store.view(), identity);
       // The node's daemon ended before it had removed all tasks. This answer makes it remove the rest.
-      if (hasLeft(node)) throw new ForbiddenError(`node ${node.id} has left the cluster`);
+      if (nodeStateOf(node).kind === "left")
+        throw new ForbiddenError(`node ${node.id} has left the cluster`);
       return node;
     } catch (error) {
       log.warn("session refused", { nodeID: session.nodeID, error });
@@ -360,7 +361,7 @@ export class NodeFrames {
     // Comes first, so that a late heartbeat does not revive the node.
     this.#forget(session);
     log.info("node leaves", { nodeID });
-    stateWriter.set(nodeID, { kind: "down", message: LEFT_MESSAGE });
+    stateWriter.set(nodeID, { kind: "down", message: STATUS_MESSAGES.left });
     this.#releaseAttachments(nodeID);
     await stateWriter.idle();
     session.end();
@@ -379,7 +380,7 @@ export class NodeFrames {
       this.#forget(session);
     }
     // For a node that left, this happened when it left.
-    if (!hasLeft(node)) onGone();
+    if (nodeStateOf(node).kind !== "left") onGone();
   }
 
   /** Removes the containers of a departed node from the cluster's networks. */

@@ -10,11 +10,7 @@ import { InvalidParameterError, messageOf } from "../../base/errors.ts";
 import type { TaskID } from "../../base/ids.ts";
 import { Reconciler } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
-import {
-  hasNeverConnected,
-  isAway,
-  lacksRuntime,
-} from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
 import type { TunnelKeys } from "../../shared/protocol/assignment.ts";
 import type { NodeCertificates } from "../../shared/protocol/host-certificates.ts";
 import { concernsCertificates } from "../store/queries/route-certificates.ts";
@@ -242,7 +238,7 @@ export class NodeUpdates {
     const missing = [...liveness.expectedUntil(REJOIN_MS_MAX)].filter(([nodeID]) => {
       const node = sessions.has(nodeID) ? undefined : store.view().get("node", nodeID);
       // A node that has never connected forwards no connection.
-      return node !== undefined && !hasNeverConnected(node);
+      return node !== undefined && nodeStateOf(node).kind !== "never connected";
     });
     return missing.reduce((latest, [, until]) => Math.max(latest, until), 0);
   }
@@ -267,12 +263,11 @@ export class NodeUpdates {
 }
 
 /**
- * The node has a session, and the store still has it as away. The mesh lacks its tasks until then. With that mesh, the node
+ * The node has a session, and the store still has it as unreachable. The mesh lacks its tasks until then. With that mesh, the node
  * would reset its clients' connections.
  */
 function isReturning(snapshot: Snapshot, nodeID: string): boolean {
-  const node = snapshot.get("node", nodeID);
-  return node !== undefined && isAway(node) && !lacksRuntime(node);
+  return nodeStateOf(snapshot.get("node", nodeID)).kind === "unreachable";
 }
 
 function concernsDevices(change: Change): boolean {

@@ -1,7 +1,7 @@
 /** The claims of jobs on volumes that no replica writes. They return each run to the data of the first one. Pure. */
 import { onceForEach } from "../../base/data/memo.ts";
+import { canHostTasks } from "../../shared/cluster/nodes/node-state.ts";
 import type { Service, Task, VolumeClaim } from "../../shared/cluster/objects.ts";
-import { isUsable } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { followedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store/store.ts";
 import { JOB_SLOT, locationOf, type PlacedClaim } from "./volume-claims.ts";
@@ -17,7 +17,7 @@ export function latestJobCopies(snapshot: Snapshot): readonly PlacedClaim[] {
   return singleJobs(snapshot.list("service")).flatMap(({ id }) => {
     const task = runsByAge(snapshot.tasksOfService(id)).at(-1);
     const node = snapshot.get("node", task?.nodeID ?? "");
-    if (task === undefined || node === undefined || !isUsable(node)) return [];
+    if (task === undefined || node === undefined || !canHostTasks(node)) return [];
     return jobClaimsOf(task).map((claim) => ({ claim, place: locationOf(node) }));
   });
 }

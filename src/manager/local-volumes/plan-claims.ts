@@ -3,6 +3,7 @@
 import { defined, present } from "../../base/data/defined.ts";
 import { onceForEach } from "../../base/data/memo.ts";
 import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
+import { presenceOf } from "../../shared/cluster/nodes/node-state.ts";
 import {
   isTaskStateAtLeast,
   type Node,
@@ -10,7 +11,7 @@ import {
   type VolumeClaim,
   type VolumePlace,
 } from "../../shared/cluster/objects.ts";
-import { isDownWith, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   followedVolumesOf,
   hasVolume,
@@ -217,7 +218,7 @@ interface Use extends PlacedClaim {
 function usesOf(snapshot: Snapshot, firstUse: string): readonly Use[] {
   return snapshot.list("node").flatMap((node) =>
     usersAmong(snapshot.tasksOfNode(node.id))
-      .filter((task) => !isDownWith(task, node))
+      .filter((task) => presenceOf(task, node) === "present")
       .flatMap((task) =>
         [...claimsMadeBy(task), ...jobClaimsOf(task)].map((claim) => ({
           task,

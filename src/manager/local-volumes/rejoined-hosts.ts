@@ -1,12 +1,13 @@
 /** Recognizes a host that has joined again. It is then another node, with the same disks. */
 import { onceForEach } from "../../base/data/memo.ts";
+import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
 import {
   isTaskStateAtLeast,
   type Node,
   type Task,
   type VolumePlace,
 } from "../../shared/cluster/objects.ts";
-import { hasLeft, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   followedVolumesOf,
   hasVolume,
@@ -24,7 +25,9 @@ export function namesakesOf(snapshot: Snapshot, { nodeID, name }: VolumePlace): 
 
 const membersByName = onceForEach((nodes: readonly Node[]) =>
   Map.groupBy(
-    nodes.filter((node) => !hasLeft(node)).sort((a, b) => b.createdAt.localeCompare(a.createdAt)),
+    nodes
+      .filter((node) => nodeStateOf(node).kind !== "left")
+      .sort((a, b) => b.createdAt.localeCompare(a.createdAt)),
     (node) => locationOf(node).name,
   ),
 );
@@ -34,7 +37,7 @@ export function isSameHost(snapshot: Snapshot, place: VolumePlace, node: Node): 
   if (place.nodeID === node.id) return true;
   if (place.name !== locationOf(node).name) return false;
   const old = snapshot.get("node", place.nodeID);
-  if (old === undefined || hasLeft(old)) return true;
+  if (old === undefined || nodeStateOf(old).kind === "left") return true;
   const { state, addr } = old.status;
   return state !== "ready" && addr === node.status.addr && old.createdAt < node.createdAt;
 }
@@ -61,7 +64,7 @@ export function rejoinedPlace(snapshot: Snapshot, volume: string, old: VolumePla
 
 /** A host's earlier node never returns. So no slot waits for its tasks, and no task for the copies in its last list. */
 export function retireEarlierNodes(tx: Transaction): void {
-  for (const old of tx.list("node").filter(({ status }) => status.state !== "ready")) {
+  for (const old of tx.list("node").filter((each) => nodeStateOf(each).kind !== "ready")) {
     const again = laterNodeOf(tx, old);
     if (again === undefined) continue;
     for (const task of tx.tasksOfNode(old.id))

@@ -1,7 +1,8 @@
 /** Corrects the claims from a backup, which is older than the disks. README.md has the rules. */
 import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
+import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
 import type { Node, Task, VolumePlace } from "../../shared/cluster/objects.ts";
-import { hasLeft, isOver } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { isOver } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { hasVolume } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { VolumeWriter } from "../../shared/cluster/volumes/volume-writers.ts";
 import type { Snapshot, Transaction } from "../store/store.ts";
@@ -32,7 +33,7 @@ export function markRestored(tx: Transaction): void {
 export function unreportedNodes(snapshot: Snapshot): readonly Node[] {
   return snapshot
     .list("node")
-    .filter((node) => node.backupRevision !== undefined && !hasLeft(node))
+    .filter((node) => node.backupRevision !== undefined && nodeStateOf(node).kind !== "left")
     .filter((node) => laterNodeOf(snapshot, node) === undefined);
 }
 

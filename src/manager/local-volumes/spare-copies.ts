@@ -1,6 +1,7 @@
 /** Records the copies that are no replica's data. No task waits for one, and no message offers one. */
 import { onceForEach } from "../../base/data/memo.ts";
 import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
+import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
 import {
   isTaskStateAtLeast,
   type Node,
@@ -29,7 +30,7 @@ export function updateSpareCopies(tx: Transaction): void {
       .map((volume): SpareCopy => ({ volume, state: "unwritten" }));
     const isSpare = ({ volume }: SpareCopy) =>
       (hasVolume(node, volume) !== false || mounted.has(volume)) &&
-      !(written.has(volume) && node.status.state === "ready") &&
+      !(written.has(volume) && nodeStateOf(node).kind === "ready") &&
       !claimsOn(node).has(volume);
     putSpareCopies(tx, node, [...(node.spareCopies ?? []), ...created].filter(isSpare));
   }

@@ -2,8 +2,9 @@
 
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
+import { isDrainedOrGone, nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
 import type { Node, Task, VolumeMove } from "../../shared/cluster/objects.ts";
-import { dataWaitOf, failoverMsOf, isExpected } from "../../shared/cluster/tasks/failover.ts";
+import { dataWaitOf, failoverMsOf } from "../../shared/cluster/tasks/failover.ts";
 import { stopMsMaxOf } from "../../shared/cluster/tasks/stop-times.ts";
 import { isOver, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { followedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
@@ -50,7 +51,7 @@ export function placeOf(snapshot: Snapshot, task: Task, newUsers?: NewUsers): Ta
   const [best, ...others] = rankedNodes(snapshot, task, allowed, newUsers);
   if (best === undefined) return FREE;
   const { nodes, hasData } = best;
-  const isDown = (node: Node) => node.status.state !== "ready" && isExpected(node);
+  const isDown = (node: Node) => nodeStateOf(node).kind !== "ready" && !isDrainedOrGone(node);
   const mayLeave = policy === "leave" || (policy === "stay-unless-down" && nodes.every(isDown));
   const waitMs = mayLeave || !hasData ? waitMsOf(snapshot, task, best) : Number.POSITIVE_INFINITY;
   return { kind: "run", nodes, waitMs, fallbacks: others.map((rank) => rank.nodes) };
@@ -85,11 +86,11 @@ function isAllowed({ spec }: Task, node: Node): boolean {
 }
 
 function waitMsOf(snapshot: Snapshot, task: Task, { nodes, hasData }: Rank): number {
-  const expected = nodes.filter(isExpected);
+  const expected = nodes.filter((node) => !isDrainedOrGone(node));
   if (expected.length === 0) return 0;
   // A stopping task may hold the port or the memory that this one needs.
   const stopMs = expected
-    .filter(({ status, spec }) => status.state === "ready" && spec.availability === "active")
+    .filter((node) => nodeStateOf(node).kind === "ready" && node.spec.availability === "active")
     .flatMap(({ id }) => snapshot.tasksOfNode(id))
     .filter((other) => !isWanted(other) && !isOver(other))
     .reduce((longest, other) => Math.max(longest, stopMsMaxOf(other)), 0);

@@ -1,7 +1,7 @@
 /** Each test makes a task run without its data, and follows the advice of `weft why`. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { LEFT_MESSAGE } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { STATUS_MESSAGES } from "../../shared/cluster/nodes/node-state.ts";
 import { diagnoser } from "../causes/diagnosis.ts";
 import { dataWarnings } from "../causes/tasks/volume-causes.ts";
 import { SimulatedCluster } from "../orchestrator/testing/simulated-cluster.ts";
@@ -325,7 +325,10 @@ test("the advice for an unmet constraint names the node with the data", async ()
   assert.match(causes(cluster)[0]?.fix ?? "", /--label-add db=true n2'/);
   await cluster.store.update((tx) => {
     const node = tx.get("node", "n2") ?? assert.fail();
-    tx.put("node", { ...node, status: { ...node.status, state: "down", message: LEFT_MESSAGE } });
+    tx.put("node", {
+      ...node,
+      status: { ...node.status, state: "down", message: STATUS_MESSAGES.left },
+    });
   });
   assert.match(causes(cluster)[0]?.fix ?? "", /^Let n2 join again[^']*'docker node rm n2'[^']*$/);
 });

@@ -1,6 +1,7 @@
 /** A user's choice between the copies of a local volume: `weft volume return` and `weft volume forget`. */
 import { ConflictError, NotFoundError } from "../../base/errors.ts";
 import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
+import { canHostTasks, nodeStateOf, presenceOf } from "../../shared/cluster/nodes/node-state.ts";
 import {
   isTaskStateAtLeast,
   type Node,
@@ -8,12 +9,7 @@ import {
   type Task,
   type VolumePlace,
 } from "../../shared/cluster/objects.ts";
-import {
-  isDownWith,
-  isOver,
-  isUsable,
-  isWanted,
-} from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { isOver, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   followedVolumesOf,
   hasVolume,
@@ -127,7 +123,10 @@ export function claimsReturningTo(
 function urgency(snapshot: Snapshot, { claim, place }: PlacedClaim, target: Node): number {
   if (place.name === locationOf(target).name) return 2;
   const node = snapshot.get("node", place.nodeID);
-  return isUsable(node) && hasVolume(node, claim.volume) !== false && claim.isRestored !== true
+  return node !== undefined &&
+    canHostTasks(node) &&
+    hasVolume(node, claim.volume) !== false &&
+    claim.isRestored !== true
     ? 0
     : 1;
 }
@@ -191,7 +190,9 @@ export function forgetLeftCopies(
     putForgotten(tx, volume, nodeID);
     const node = tx.get("node", nodeID);
     const isReleased = (task: Task) =>
-      isWanted(task) ? task.jobIteration === undefined && isDownWith(task, node) : isUsing(task);
+      isWanted(task)
+        ? task.jobIteration === undefined && presenceOf(task, node) !== "present"
+        : isUsing(task);
     for (const task of tx.tasksOfNode(nodeID))
       if (follows(task, volume) && isReleased(task)) dismiss(tx, task);
   }
@@ -209,7 +210,7 @@ function follows(task: Task, volume: string): boolean {
 /** The task would stop for nothing if the node refused its successor. */
 function checkTakes(node: Node, service: Service | undefined): void {
   const { name } = locationOf(node);
-  if (node.status.state !== "ready" || node.spec.availability !== "active") {
+  if (nodeStateOf(node).kind !== "ready" || node.spec.availability !== "active") {
     throw new ConflictError(
       `${name} takes no tasks: it has to be ready and active in 'docker node ls'`,
     );

@@ -1,5 +1,6 @@
 /** Decides which changes in the store matter to the orchestrator. */
 import { onceForEach } from "../../base/data/memo.ts";
+import { nodeStateOf, servesNothing } from "../../shared/cluster/nodes/node-state.ts";
 import {
   isTaskStateAtLeast,
   type Node,
@@ -8,10 +9,10 @@ import {
   type Volume,
 } from "../../shared/cluster/objects.ts";
 import { sameValue } from "../../shared/cluster/same-value.ts";
-import { isOutOfService, isOver } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { isOver } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { begunMove } from "../store/queries/rebalancing.ts";
 import type { Change, Snapshot } from "../store/store.ts";
-import { isConnecting, isPrepared, isRefused } from "./placement/drain-handover.ts";
+import { isPrepared, isRefused } from "./placement/drain-handover.ts";
 import { isStoppingWriter, mayAwaitWriter } from "./placement/volume-guard.ts";
 
 /** The services to plan again after a change. */
@@ -26,7 +27,8 @@ export function servicesConcernedBy(change: Change, snapshot: Snapshot): readonl
     case "node": {
       // From here on a refused task counts as hopeless, whichever service it belongs to.
       const before = change.action === "update" ? change.old : change.object;
-      if (isConnecting(before) && !snapshot.list("node").some(isConnecting))
+      const reconnects = (node: Node) => nodeStateOf(node).kind === "reconnecting";
+      if (reconnects(before) && !snapshot.list("node").some(reconnects))
         return snapshot.list("service").map(({ id }) => id);
       if (change.action === "update" && isSameToTasks(change.object, change.old)) return [];
       const here = snapshot.tasksOfNode(change.object.id).map(({ serviceID }) => serviceID);
@@ -93,7 +95,7 @@ export function hasMoved(task: Task, old: Task): boolean {
 export function isSameState(node: Node, old: Node): boolean {
   return (
     node.status.state === old.status.state &&
-    isOutOfService(node) === isOutOfService(old) &&
+    servesNothing(nodeStateOf(node)) === servesNothing(nodeStateOf(old)) &&
     sameValue(node.status.lostTasks, old.status.lostTasks)
   );
 }

@@ -3,8 +3,9 @@ import { test } from "node:test";
 import { UnavailableError } from "../../base/errors.ts";
 import { silentLogger } from "../../base/logger.ts";
 import { FakeClock } from "../../base/testing/fake-clock.ts";
+import { STATUS_MESSAGES } from "../../shared/cluster/nodes/node-state.ts";
 import type { Task } from "../../shared/cluster/objects.ts";
-import { isWanted, LEFT_MESSAGE } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   makeNetwork,
   makeNode,
@@ -286,7 +287,7 @@ test("tasks of a node that has left are replaced, and do not count as running", 
   await cluster.store.update((tx) => {
     const node = tx.get("node", "n3");
     assert.ok(node);
-    const status = { ...node.status, state: "down", message: LEFT_MESSAGE } as const;
+    const status = { ...node.status, state: "down", message: STATUS_MESSAGES.left } as const;
     tx.put("node", { ...node, status });
   });
   assert.deepEqual((await cluster.settle()).tasksOfNode("n3"), []);

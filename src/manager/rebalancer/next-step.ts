@@ -1,6 +1,7 @@
 /** Decides whether a planned move begins, and when a begun one is over. Pure, except for new IDs. */
 
 import { newID, type TaskID } from "../../base/ids.ts";
+import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
 import {
   isTerminal,
   type Move,
@@ -13,7 +14,7 @@ import { isTaskDirty } from "../../shared/cluster/tasks/task-dirty.ts";
 import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { failureOf } from "../causes/tasks/task-failure.ts";
 import { nodeName } from "../causes/words.ts";
-import { isConnecting, isHopeless, PULL_MS_MAX } from "../orchestrator/placement/drain-handover.ts";
+import { isHopeless, PULL_MS_MAX } from "../orchestrator/placement/drain-handover.ts";
 import { hasStopped, isOnTrial, isRunning, isServing } from "../orchestrator/slots/slots.ts";
 import { unavailability } from "../scheduler/filters.ts";
 import { nodeInfosOf } from "../scheduler/plan-schedule.ts";
@@ -68,7 +69,7 @@ function beginning(snapshot: Snapshot, rebalancing: Rebalancing, move: Move): St
   if (obstacle !== undefined) return obstacle;
   // After a restart, the manager knows the nodes' states only when they have connected.
   const ends = [move.from, move.to].flatMap((id) => snapshot.get("node", id) ?? []);
-  if (ends.some(isConnecting)) return { kind: "wait" };
+  if (ends.some((node) => nodeStateOf(node).kind === "reconnecting")) return { kind: "wait" };
   const service = snapshot.get("service", move.serviceID);
   const slot = snapshot.tasksOfService(move.serviceID).filter((task) => task.slot === move.slot);
   const task = service && movableTaskOf(snapshot, service, slot);
@@ -95,8 +96,9 @@ function obstacleOf(
   if (reason !== undefined) return skipped(`the service stays: ${reason}`);
   const node = snapshot.get("node", to);
   if (node === undefined) return skipped("the node was removed");
-  const isUsable = unavailability(node) === undefined || isConnecting(node);
-  return isUsable ? undefined : skipped(`node ${nodeName(node)} takes no tasks`);
+  const takesTasks =
+    unavailability(node) === undefined || nodeStateOf(node).kind === "reconnecting";
+  return takesTasks ? undefined : skipped(`node ${nodeName(node)} takes no tasks`);
 }
 
 /** The result for an old task that cannot move any more. The task itself may be unchanged. */

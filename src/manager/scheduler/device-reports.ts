@@ -1,4 +1,6 @@
 /** The scheduler's wait for the nodes' reports on devices. */
+
+import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
 import type { Task } from "../../shared/cluster/objects.ts";
 import { devicePathsOf, wantedDevices } from "../store/queries/wanted-devices.ts";
 import type { Snapshot } from "../store/store.ts";
@@ -12,6 +14,6 @@ export function awaitsDeviceReports({ spec, nodeID }: Task, snapshot: Snapshot):
   if (paths.length === 0) return false;
   return snapshot
     .list("node")
-    .filter((node) => (nodeID ?? node.id) === node.id && node.status.state === "ready")
+    .filter((node) => (nodeID ?? node.id) === node.id && nodeStateOf(node).kind === "ready")
     .some(({ description }) => paths.some((path) => description?.devices?.[path] === undefined));
 }

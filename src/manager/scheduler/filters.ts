@@ -8,6 +8,7 @@ import {
   parseConstraints,
   unmetExpression,
 } from "../../shared/cluster/nodes/constraints.ts";
+import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
 import type { Mount, Node, Placement, Task } from "../../shared/cluster/objects.ts";
 import { isSamePlugin } from "../../shared/cluster/plugin-names.ts";
 import { containerOptionsOf } from "../../shared/cluster/tasks/container-labels.ts";
@@ -63,15 +64,21 @@ const ready: FilterFactory = () => ({
 });
 
 /** Undefined for a node that takes new tasks. */
-export function unavailability({
-  status: { state },
-  spec,
-  description,
-}: Node): Obstacle | undefined {
-  const { availability } = spec;
-  if (state !== "ready") return { kind: "state", state };
-  if (description?.isEngineStopping) return { kind: "state", state: "Engine stopping" };
-  return availability === "active" ? undefined : { kind: "availability", availability };
+export function unavailability(node: Node): Obstacle | undefined {
+  const { availability } = node.spec;
+  switch (nodeStateOf(node).kind) {
+    case "ready":
+      if (node.description?.isEngineStopping) return { kind: "state", state: "Engine stopping" };
+      return availability === "active" ? undefined : { kind: "availability", availability };
+    case "never connected":
+    case "reconnecting":
+    case "daemon away":
+    case "Engine away":
+    case "unreachable":
+    case "left":
+    case "removed":
+      return { kind: "state", state: node.status.state };
+  }
 }
 
 const resources: FilterFactory = (task) => {

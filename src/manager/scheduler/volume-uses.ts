@@ -1,5 +1,6 @@
 /** Chooses cluster volumes for tasks that mount them, from the volumes that are free on a node. */
 
+import { presenceOf } from "../../shared/cluster/nodes/node-state.ts";
 import type {
   Mount,
   Node,
@@ -11,7 +12,7 @@ import type {
 } from "../../shared/cluster/objects.ts";
 import { isSamePlugin } from "../../shared/cluster/plugin-names.ts";
 import { awaitsNode } from "../../shared/cluster/tasks/failover.ts";
-import { isDownWith, isOver, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { isOver, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   allowsUse,
   type VolumeUse,
@@ -123,7 +124,7 @@ export class VolumeUses {
   #counts(task: Task): boolean {
     const node = this.#snapshot.get("node", task.nodeID ?? "");
     if (isOver(task) || node === undefined) return false;
-    return !isDownWith(task, node) || (isWanted(task) && awaitsNode(task, node));
+    return presenceOf(task, node) === "present" || (isWanted(task) && awaitsNode(task, node));
   }
 }
 

@@ -1,6 +1,6 @@
 /** Finds out whether the programs of a silent node still run, by asking its keeper. */
 import type { EndpointProbe } from "../../base/net/endpoint-probe.ts";
-import { HUNG_MS } from "./node-states.ts";
+import { HUNG_MS } from "./suspicion-times.ts";
 
 export class KeeperWatch {
   readonly #probe: EndpointProbe;

@@ -1,5 +1,5 @@
 /**
- * The states of src/shared/mesh/README.md with real kernels and Engines, over IPv4, IPv6, names and a host name.
+ * The states of src/shared/cluster/nodes/README.md with real kernels and Engines, over IPv4, IPv6, names and a host name.
  * test/sim/cluster/units/node-states.cases.ts has all kinds of nodes, and the time limits.
  */
 import assert from "node:assert/strict";

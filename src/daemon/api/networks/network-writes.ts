@@ -35,8 +35,8 @@ import {
   MTU_MIN,
   MTU_OPTION,
 } from "../../../shared/cluster/networks/network-constants.ts";
+import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Network, NetworkSpec } from "../../../shared/cluster/objects.ts";
-import { hasLeft } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { rpcError } from "../request/errors.ts";
 import { checkDefinitionSize, checkObjectCount } from "../request/limits.ts";
 import { checkName, isNamedLike } from "../services/service-names.ts";
@@ -141,7 +141,7 @@ function createLocalNetwork(
 /** A node that cannot encrypt could not forward published ports. */
 export function refuseUnencryptedNodes(tx: Transaction): void {
   const unable = tx.list("node").flatMap((node) => {
-    const why = hasLeft(node) ? undefined : whyUnableToEncrypt(node);
+    const why = nodeStateOf(node).kind === "left" ? undefined : whyUnableToEncrypt(node);
     return why === undefined ? [] : [`${node.description?.hostname ?? node.id} ${why}`];
   });
   if (unable.length === 0) return;

@@ -6,13 +6,14 @@ import { isCanary, isWell } from "../../../manager/orchestrator/slots/slots.ts";
 import type { Snapshot, Transaction } from "../../../manager/store/store.ts";
 import { canaryObstacleOf } from "../../../shared/cluster/labels/label-rules.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
+import { presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Service, ServiceSpec, Task } from "../../../shared/cluster/objects.ts";
 import { httpRoutesOf } from "../../../shared/cluster/routes/http-labels.ts";
 import { targetFor, targetsOfRoutes } from "../../../shared/cluster/routes/route-targets.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
 import { canaryWaitOf } from "../../../shared/cluster/services/canary.ts";
 import { isSameTemplate, isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
-import { isAwayWith, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 
 /** The service after an update, with its canary if it needs one. Its previous spec is the stable version. */
 export function withCanary(snapshot: Snapshot, before: Service, service: Service): Service {
@@ -98,7 +99,7 @@ function hasServingCanary(snapshot: Snapshot, service: Service): boolean {
   return snapshot.tasksOfService(service.id).some((task) => {
     if (!isCanary(task) || !isWanted(task) || !isWell(task)) return false;
     const node = nodeOf(snapshot, task);
-    return !isAwayWith(task, node) && !isTaskDirty(service, task, node);
+    return presenceOf(task, node) !== "absent" && !isTaskDirty(service, task, node);
   });
 }
 

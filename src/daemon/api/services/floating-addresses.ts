@@ -6,9 +6,9 @@ import { findIngressNetwork } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import { FLOATING_ADDRESSES_MAX } from "../../../shared/cluster/labels/floating-values.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
+import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { ServiceSpec } from "../../../shared/cluster/objects.ts";
 import { hasRouteLabels } from "../../../shared/cluster/routes/http-labels.ts";
-import { hasLeft } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 
 /** Addresses that the stored spec has already are not checked again, so that the service stays updatable. */
 export function checkFloatingAddresses(
@@ -38,7 +38,7 @@ function checkFree(snapshot: Snapshot, address: string): void {
   const fix = "choose an address of the nodes' LAN that no machine has";
   const owner = snapshot
     .list("node")
-    .filter((node) => !hasLeft(node))
+    .filter((node) => nodeStateOf(node).kind !== "left")
     .find(({ status, description }) =>
       [status.addr, ...(description?.addresses ?? [])].includes(address),
     );

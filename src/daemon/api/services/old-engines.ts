@@ -1,6 +1,7 @@
 /** Settings of services that older Docker Engines ignore without an error. Pure. */
 import { InvalidParameterError } from "../../../base/errors.ts";
 import { SYSCTLS_OPTION } from "../../../shared/cluster/networks/endpoint-options.ts";
+import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type {
   ContainerSpec,
   Mount,
@@ -8,7 +9,6 @@ import type {
   ServiceSpec,
   TaskSpec,
 } from "../../../shared/cluster/objects.ts";
-import { hasLeft } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 
 interface Setting {
   readonly name: string;
@@ -75,7 +75,9 @@ export function refuseIgnoredRestrictions(spec: ServiceSpec, nodes: readonly Nod
 }
 
 function ignoredSettings({ taskTemplate }: ServiceSpec, nodes: readonly Node[]) {
-  const engines = nodes.flatMap((node) => (hasLeft(node) ? [] : (node.description ?? [])));
+  const engines = nodes.flatMap((node) =>
+    nodeStateOf(node).kind === "left" ? [] : (node.description ?? []),
+  );
   return SETTINGS.filter(({ isSet }) => isSet(taskTemplate.containerSpec, taskTemplate)).flatMap(
     (setting) => {
       const { name, since, restricts = false } = setting;

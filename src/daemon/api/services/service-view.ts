@@ -5,6 +5,7 @@ import { NANOSECONDS_PER_MILLISECOND } from "../../../base/text/duration.ts";
 import { localNetworks } from "../../../manager/store/queries/service-networks.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import { publishedPorts } from "../../../shared/cluster/networks/predefined-networks.ts";
+import { presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import {
   endpoint,
   isJob,
@@ -20,7 +21,6 @@ import {
   DEFAULT_RESTART_DELAY_MS,
   DEFAULT_STOP_GRACE_MS,
 } from "../../../shared/cluster/services/service-defaults.ts";
-import { isAwayWith } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { encodeIteration, encodeMeta } from "../wire/meta.ts";
 import { shownUpdateStatus } from "./job-status.ts";
 
@@ -107,7 +107,7 @@ export function statusOfService(service: Service, snapshot: Snapshot) {
     .filter(
       (task) =>
         task.status.state === "complete" ||
-        !isAwayWith(task, snapshot.get("node", task.nodeID ?? "")),
+        presenceOf(task, snapshot.get("node", task.nodeID ?? "")) !== "absent",
     );
   const inState = (state: TaskState) =>
     counted.filter((task) => task.status.state === state).length;

@@ -4,6 +4,7 @@ import { defined, present } from "../../../base/data/defined.ts";
 import { requestedOptions } from "../../../manager/store/queries/encryption.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import { hidesIngress, isLocal } from "../../../shared/cluster/networks/network-properties.ts";
+import { presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import {
   type Codec,
   int,
@@ -31,7 +32,7 @@ import {
   taskSpec,
 } from "../../../shared/cluster/objects.ts";
 import { awaitsNode } from "../../../shared/cluster/tasks/failover.ts";
-import { isAwayWith, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { encodeIteration, encodeMeta } from "./meta.ts";
 
 const containerStatus = structOf<ContainerStatus>("swarm.ContainerStatus", {
@@ -129,14 +130,15 @@ export function shownDesiredState(task: Task, snapshot: Snapshot): TaskState {
 function isLost(task: Task, snapshot: Snapshot): boolean {
   const isToRun = isWanted(task) && task.status.state !== "complete";
   const node = snapshot.get("node", task.nodeID ?? "");
-  return isToRun && isAwayWith(task, node) && !awaitsNode(task, node);
+  return isToRun && presenceOf(task, node) === "absent" && !awaitsNode(task, node);
 }
 
 /** A task that waits for its absent node is shown as pending, because proxies send requests to all running tasks. */
 function shownStatus(task: Task, snapshot: Snapshot): Task["status"] {
   const { status } = task;
   const node = snapshot.get("node", task.nodeID ?? "");
-  if (node === undefined || !isAwayWith(task, node) || !awaitsNode(task, node)) return status;
+  if (node === undefined || presenceOf(task, node) !== "absent" || !awaitsNode(task, node))
+    return status;
   if (!isWanted(task) || isTerminal(status.state)) return status;
   return {
     ...status,

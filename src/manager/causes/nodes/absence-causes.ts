@@ -1,6 +1,7 @@
 /** Tasks whose node is away. */
 
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
+import { presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import {
   isJob,
   isTerminal,
@@ -14,7 +15,7 @@ import {
   failoverOf,
   isOriginal,
 } from "../../../shared/cluster/tasks/failover.ts";
-import { isAwayWith, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { mayBeReplaced } from "../../local-volumes/dismissals.ts";
 import { hasClaimOn } from "../../local-volumes/volume-claims.ts";
 import { policyOf, staysWithVolumes } from "../../local-volumes/volume-policy.ts";
@@ -31,7 +32,7 @@ export function absenceCauses({ snapshot, service, slots, running }: Subject): r
   const away = slots.flatMap(({ tasks }) =>
     tasks.flatMap((task) => {
       const node = nodeOf(snapshot, task);
-      if (node === undefined || !isAwayWith(task, node)) return [];
+      if (node === undefined || presenceOf(task, node) !== "absent") return [];
       const isMissed = awaitsNode(task, node) || (isWanted(task) && !isTerminal(task.status.state));
       if (!isMissed || tasks.some((next) => awaitsData(snapshot, next))) return [];
       return [{ task, node, wait: waitOf(snapshot, task, node) }];

@@ -1,15 +1,9 @@
 /** The causes of a node. */
 
 import type { ManagerWarning } from "../../../shared/cluster/nodes/manager-warning.ts";
+import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Node } from "../../../shared/cluster/objects.ts";
 import { byReason } from "../../../shared/cluster/ports/port-texts.ts";
-import {
-  hasLeft,
-  hasNeverConnected,
-  isHung,
-  isSpared,
-  lacksRuntime,
-} from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { isPacketLoss, isTunnelProblem } from "../../dispatcher/nodes/network-messages.ts";
 import { type Cause, cause } from "../cause.ts";
 import { proxyCauses } from "../routes/proxy-causes.ts";
@@ -24,13 +18,14 @@ export function nodeCauses(node: Node): readonly Cause[] {
   const doctor = `Run 'weft doctor' on ${nodeName(node)}`;
   const about = (kind: Cause["kind"], severity: Cause["severity"], problem: string, fix: string) =>
     cause({ kind, severity, problem, fix, nodeIDs: [node.id] });
-  const isMissed = status.state === "down" && !hasLeft(node) && !hasNeverConnected(node);
-  const severity = isMissed ? "failing" : "warning";
-  const absence = hasNeverConnected(node)
-    ? `it has never connected: the join of ${status.addr} has failed, or is not finished`
-    : `its state is ${status.state}${status.message ? `: ${status.message}` : ""}`;
+  const { kind: state } = nodeStateOf(node);
+  const severity = state === "unreachable" || state === "Engine away" ? "failing" : "warning";
+  const absence =
+    state === "never connected"
+      ? `it has never connected: the join of ${status.addr} has failed, or is not finished`
+      : `its state is ${status.state}${status.message ? `: ${status.message}` : ""}`;
   return [
-    ...(status.state === "ready" ? [] : [about("node-down", severity, absence, returnFix(node))]),
+    ...(state === "ready" ? [] : [about("node-down", severity, absence, returnFix(node))]),
     ...unreachableManager(node),
     ...(description?.kernelProblems ?? []).map((problem) =>
       about("node-kernel", "failing", problem, `${doctor}. It names what the kernel lacks.`),
@@ -57,22 +52,32 @@ export function managerCause({ id }: Node, { problem, fix }: ManagerWarning): Ca
   return cause({ kind: "manager", severity: "warning", problem, fix: sentence, nodeIDs: [id] });
 }
 
-/** The fix for a node that is not ready. */
+/** The fix for a node that takes no tasks because of its state. */
 export function returnFix(node: Node): string {
-  if (hasNeverConnected(node))
-    return `If the join has failed, remove the node with 'docker node rm --force ${node.id}'.`;
   const name = nodeName(node);
   const removal = removalFix(node);
-  if (hasLeft(node) && node.volumeClaims !== undefined)
-    return `Let ${name} join again under its name, with its data disk mounted. ${removal}`;
-  // A host that has joined again has two nodes of one name.
-  if (hasLeft(node)) return `Remove it with 'docker node rm ${node.id}'.`;
-  if (lacksRuntime(node)) return `Start the Docker Engine on ${name}.`;
-  if (node.status.state === "ready" && node.description?.isEngineStopping)
-    return `Wait for the Docker Engine on ${name}.`;
-  if (isHung(node)) return `Check the disks and the memory of ${name}, or reboot it.`;
-  if (node.status.state !== "down" && !isSpared(node)) {
-    return `Run 'weft doctor' on ${name}. Its daemon may be stopped or locked, or 2377/tcp closed.`;
+  const forHost = `Start ${name}, or run 'weft doctor' there. ${removal}`;
+  const forDaemon = `Run 'weft doctor' on ${name}. Its daemon may be stopped or locked, or 2377/tcp closed.`;
+  const state = nodeStateOf(node);
+  switch (state.kind) {
+    case "ready":
+      return node.description?.isEngineStopping
+        ? `Wait for the Docker Engine on ${name}.`
+        : forDaemon;
+    case "never connected":
+      return `If the join has failed, remove the node with 'docker node rm --force ${node.id}'.`;
+    case "reconnecting":
+    case "daemon away":
+      return state.isHostSilent ? forHost : forDaemon;
+    case "Engine away":
+      return `Start the Docker Engine on ${name}.`;
+    case "unreachable":
+      return state.isHung ? `Check the disks and the memory of ${name}, or reboot it.` : forHost;
+    case "left":
+    case "removed":
+      // The command has the ID, because a host that has joined again has two nodes of one name.
+      return node.volumeClaims === undefined
+        ? `Remove it with 'docker node rm ${node.id}'.`
+        : `Let ${name} join again under its name, with its data disk mounted. ${removal}`;
   }
-  return `Start ${name}, or run 'weft doctor' there. ${removal}`;
 }

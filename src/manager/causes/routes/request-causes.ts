@@ -2,6 +2,7 @@
 
 import { onceForEach } from "../../../base/data/memo.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
+import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { FailingRoute } from "../../../shared/cluster/objects/proxy-problem.ts";
 import type { Node, Service } from "../../../shared/cluster/objects.ts";
 import {
@@ -20,7 +21,7 @@ import { namesOf, someOf } from "../words.ts";
 /** By service ID. One pass over the nodes serves all services. */
 const reportsOf = onceForEach((nodes: readonly Node[]) => {
   const reports = nodes
-    .filter(({ status }) => status.state === "ready")
+    .filter((each) => nodeStateOf(each).kind === "ready")
     .flatMap((node) => (node.description?.failingRoutes ?? []).map((one) => ({ ...one, node })));
   return Map.groupBy(reports, ({ serviceID }) => serviceID);
 });

@@ -3,6 +3,7 @@
 import { onceForEach } from "../../../base/data/memo.ts";
 import { wildcardOver } from "../../../shared/certificates/server-certificate.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
+import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Node, ProxyProblem, Service } from "../../../shared/cluster/objects.ts";
 import { emptyHeaderWarnings } from "../../../shared/cluster/routes/header-labels.ts";
 import {
@@ -148,7 +149,7 @@ function unreachableTasks({ service, running }: Subject): readonly Cause[] {
 }
 
 const readyNodes = onceForEach((nodes: readonly Node[]) =>
-  nodes.filter(({ status }) => status.state === "ready"),
+  nodes.filter((each) => nodeStateOf(each).kind === "ready"),
 );
 
 /** Equal problems of several nodes are one. One pass over the nodes serves all services. */

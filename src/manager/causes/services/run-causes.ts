@@ -1,8 +1,9 @@
 /** A job's run that waits for an earlier one. */
 
+import { nodeStateOf, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import { isJob, type Node, type Task } from "../../../shared/cluster/objects.ts";
 import { awaitsNode } from "../../../shared/cluster/tasks/failover.ts";
-import { isAwayWith, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { earlierRuns } from "../../orchestrator/jobs/earlier-runs.ts";
 import { isBetweenRuns } from "../../orchestrator/jobs/scheduled-runs.ts";
 import { type Cause, cause } from "../cause.ts";
@@ -47,8 +48,8 @@ export function runCauses(subject: Subject): readonly Cause[] {
 }
 
 function wordsOf({ service }: Subject, task: Task, node: Node): { state: string; fix: string } {
-  if (node.status.state !== "ready") {
-    const limit = isAwayWith(task, node) ? ` (${failoverText(task, node)})` : "";
+  if (nodeStateOf(node).kind !== "ready") {
+    const limit = presenceOf(task, node) === "absent" ? ` (${failoverText(task, node)})` : "";
     return {
       state: `whose node cannot report its end${limit}`,
       fix: `${returnFix(node)} A drained or removed node is not waited for.`,

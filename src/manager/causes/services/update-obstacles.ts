@@ -1,8 +1,9 @@
 /** Finds what keeps an update from its end when a new task has no node. */
 
+import { presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import { isUnderWay, type Service, type Task } from "../../../shared/cluster/objects.ts";
 import { isStopFirst } from "../../../shared/cluster/services/update-config.ts";
-import { isAwayWith, isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { isRefused } from "../../orchestrator/placement/drain-handover.ts";
 import { isCanary, slotKeyOf } from "../../orchestrator/slots/slots.ts";
 import { FreedRoom } from "../../scheduler/freed-room.ts";
@@ -17,7 +18,7 @@ export function stallingTaskOf(snapshot: Snapshot, service: Service): Task | und
   if (!isUnderWay(service.updateStatus)) return undefined;
   const tasks = snapshot
     .tasksOfService(service.id)
-    .filter((task) => !isOver(task) && !isAwayWith(task, nodeOf(snapshot, task)));
+    .filter((task) => !isOver(task) && presenceOf(task, nodeOf(snapshot, task)) !== "absent");
   const stopping = new Set(tasks.filter((task) => !isWanted(task)).map(slotKeyOf));
   const latest = tasks.filter(
     (task) =>

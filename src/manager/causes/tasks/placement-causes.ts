@@ -5,13 +5,9 @@ import { onceForEach } from "../../../base/data/memo.ts";
 import { bytesText } from "../../../base/text/byte-size.ts";
 import { closest } from "../../../base/text/typos.ts";
 import { attributeOf, unmetExpression } from "../../../shared/cluster/nodes/constraints.ts";
+import { nodeStateOf, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Node, Task } from "../../../shared/cluster/objects.ts";
-import {
-  hasLeft,
-  isDownWith,
-  isOver,
-  isWanted,
-} from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { placeOf } from "../../local-volumes/task-place.ts";
 import type { Slot } from "../../orchestrator/slots/slots.ts";
 import { type Obstacle, unavailability } from "../../scheduler/filters.ts";
@@ -62,11 +58,11 @@ export function placementCauses(subject: Subject): readonly Cause[] {
 
 /** A task that only waits for its stopping predecessor's port or reservation is not refused. */
 function refusedTasks(snapshot: Snapshot, { tasks, wanted }: Slot): readonly Task[] {
-  const isAway = (task: Task) => isDownWith(task, nodeOf(snapshot, task));
+  const isPresent = (task: Task) => presenceOf(task, nodeOf(snapshot, task)) === "present";
   const refused = wanted
-    .filter((task) => isPending(task) && task.status.err && !isAway(task))
+    .filter((task) => isPending(task) && task.status.err && isPresent(task))
     .filter((task) => placeOf(snapshot, task).kind !== "wait");
-  const isStopping = (task: Task) => !isWanted(task) && !isOver(task) && !isAway(task);
+  const isStopping = (task: Task) => !isWanted(task) && !isOver(task) && isPresent(task);
   return refused.length > 0 && tasks.some(isStopping) ? [] : refused;
 }
 
@@ -78,7 +74,7 @@ function refusalsOf(snapshot: Snapshot, tasks: readonly Task[]): readonly Refusa
   const candidates = tasks[0]?.nodeID === undefined ? [...infos.values()] : bound;
   if (bound.length === 0 && candidates.some((info) => pipeline.accepts(info))) return [];
   return candidates
-    .filter(({ node }) => !hasLeft(node))
+    .filter(({ node }) => nodeStateOf(node).kind !== "left")
     .flatMap((info) => pipeline.obstacles(info).map((obstacle) => ({ node: info.node, obstacle })));
 }
 
@@ -87,7 +83,7 @@ function withoutAnyNode(subject: Subject): readonly Cause[] {
   const { snapshot, service } = subject;
   const { constraints = [] } = service.spec.taskTemplate.placement ?? {};
   const refusals: Refusal[] = [];
-  for (const node of snapshot.list("node").filter((each) => !hasLeft(each))) {
+  for (const node of snapshot.list("node").filter((each) => nodeStateOf(each).kind !== "left")) {
     const expression = unmetExpression(constraints, node);
     const obstacle: Obstacle | undefined =
       expression === undefined ? unavailability(node) : { kind: "constraint", expression };
@@ -134,7 +130,9 @@ function explained(
     ...wordsOf(subject, obstacle, node),
   }));
   // Advice that opens another node would start the task without its data.
-  const departed = dataNodes.filter(hasLeft).map((node) => ({ fix: returnFix(node) }));
+  const departed = dataNodes
+    .filter((node) => nodeStateOf(node).kind === "left")
+    .map((node) => ({ fix: returnFix(node) }));
   const atData = refusals.filter(({ node }) => dataNodes.some(({ id }) => id === node.id));
   const nearest = nearestNode(atData.length + departed.length > 0 ? atData : refusals);
   // A partial copy shows where the user wants the task.

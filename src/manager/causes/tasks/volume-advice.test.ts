@@ -1,7 +1,7 @@
 /** Each test follows the advice for a task that waits for its data. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { LEFT_MESSAGE } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { STATUS_MESSAGES } from "../../../shared/cluster/nodes/node-state.ts";
 import { makeNode } from "../../../shared/cluster/testing/factories.ts";
 import { forgetCopies, returnToCopy } from "../../local-volumes/volume-choices.ts";
 import type { SimulatedCluster } from "../../orchestrator/testing/simulated-cluster.ts";
@@ -65,7 +65,10 @@ for (const [step, text, follow] of [
     await cluster.store.update((tx) => {
       const node = tx.get("node", "n1");
       assert.ok(node);
-      tx.put("node", { ...node, status: { ...node.status, state: "down", message: LEFT_MESSAGE } });
+      tx.put("node", {
+        ...node,
+        status: { ...node.status, state: "down", message: STATUS_MESSAGES.left },
+      });
       tx.put("node", makeNode({ id: "again", hostname: "n1" }));
     });
     await listVolumes(cluster, { again: [] });

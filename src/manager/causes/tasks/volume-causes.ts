@@ -1,5 +1,6 @@
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
+import { nodeStateOf, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { VolumeMove } from "../../../shared/cluster/objects.ts";
 import {
   isTaskStateAtLeast,
@@ -9,7 +10,7 @@ import {
   type VolumePlace,
 } from "../../../shared/cluster/objects.ts";
 import { failoverMsOf } from "../../../shared/cluster/tasks/failover.ts";
-import { isAwayWith, isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   followedVolumesOf,
   hasVolume,
@@ -89,7 +90,7 @@ function awaitingChoice(snapshot: Snapshot, task: Task, copy: Copy): TaskCause |
       `the task waits for a choice after the restore: volume ${volume} was on ${place.name}, and may have newer data on ${someOf(others.map(({ name }) => name))}`,
       `Compare the copies on their nodes.${others.map((other) => choiceFix(snapshot, task, copy, other)).join("")}${own}`,
     );
-  if (node !== undefined && node.status.state !== "ready")
+  if (node !== undefined && nodeStateOf(node).kind !== "ready")
     return waitForData(awaitedHomeText(task, [node]), own.trim());
   const unreported = namesOf(unreportedNodes(snapshot));
   return waitForData(
@@ -204,7 +205,7 @@ export function stayFix(snapshot: Snapshot, task: Task, home: Node): string {
 
 function homeFix(snapshot: Snapshot, task: Task, home: Node): string {
   const name = nodeName(home);
-  if (home.status.state !== "ready") {
+  if (nodeStateOf(home).kind !== "ready") {
     const again = namesakesOf(snapshot, locationOf(home)).find(
       ({ createdAt }) => createdAt >= home.createdAt,
     );
@@ -243,7 +244,7 @@ export function dataWarnings(snapshot: Snapshot, { id }: Service): readonly stri
 function lackOf(snapshot: Snapshot, task: Task) {
   if (followedVolumesOf(task).length === 0) return undefined;
   const node = nodeOf(snapshot, task);
-  if (node === undefined || isAwayWith(task, node)) return undefined;
+  if (node === undefined || presenceOf(task, node) === "absent") return undefined;
   if (!isTaskStateAtLeast(task.status.state, "assigned")) return undefined;
   if (isOver(task) && !LABELS.schedule.isSet(task.serviceAnnotations.labels)) return undefined;
   for (const { name: volume } of followedVolumesOf(task)) {
@@ -395,7 +396,7 @@ function wayOn(
   place: VolumePlace,
   own: PlacedClaim | undefined,
 ): string {
-  const isReady = snapshot.get("node", place.nodeID)?.status.state === "ready";
+  const isReady = nodeStateOf(snapshot.get("node", place.nodeID)).kind === "ready";
   const isUser = (task: Task) =>
     !isOver(task) && isWanted(task) && followedVolumesOf(task).some(({ name }) => name === volume);
   const isLeft = own?.claim.left?.some(({ nodeID }) => nodeID === place.nodeID) === true;

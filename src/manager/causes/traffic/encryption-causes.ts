@@ -2,8 +2,8 @@
 
 import { canonicalAddress, isPrivateAddress } from "../../../base/net/ip-address.ts";
 import { shortList } from "../../../base/text/short-list.ts";
+import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Network } from "../../../shared/cluster/objects.ts";
-import { hasLeft } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { encryptsNewNetworks, isUndecided } from "../../store/queries/encryption.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { namesOf } from "../words.ts";
@@ -15,7 +15,7 @@ export interface Exposure {
 
 /** Undefined with private addresses or a single node. A network that has opted out is not named. */
 export function exposureOf(snapshot: Snapshot): Exposure | undefined {
-  const nodes = snapshot.list("node").filter((node) => !hasLeft(node));
+  const nodes = snapshot.list("node").filter((node) => nodeStateOf(node).kind !== "left");
   const exposed = nodes.filter(({ status }) => {
     const address = canonicalAddress(status.dataPathAddr ?? status.addr);
     return address !== undefined && !isPrivateAddress(address);

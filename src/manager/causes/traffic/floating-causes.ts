@@ -1,9 +1,9 @@
 /** Floating addresses that no node can hold or serve, or that something else uses too. */
 import { onceForEach } from "../../../base/data/memo.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
+import { nodeStateOf, servesNothing } from "../../../shared/cluster/nodes/node-state.ts";
 import type { FloatingStatus } from "../../../shared/cluster/objects/floating-status.ts";
 import type { Node } from "../../../shared/cluster/objects.ts";
-import { isAway, lacksRuntime } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { type Cause, cause } from "../cause.ts";
 import type { Subject } from "../subject.ts";
 import { namesOf } from "../words.ts";
@@ -12,7 +12,10 @@ type Report = FloatingStatus & { readonly node: Node };
 
 /** One pass over the nodes serves all services. A node without its Engine still holds addresses. */
 const reportsOf = onceForEach((nodes: readonly Node[]) => {
-  const present = nodes.filter((node) => node.status.state !== "down" || lacksRuntime(node));
+  const present = nodes.filter((node) => {
+    const state = nodeStateOf(node);
+    return state.kind === "Engine away" || !servesNothing(state);
+  });
   const reports = present.flatMap((node) =>
     (node.description?.floating ?? []).map((status): Report => ({ ...status, node })),
   );
@@ -39,7 +42,7 @@ export function floatingCauses({ snapshot, service }: Subject): readonly Cause[]
 function absentHolder(address: string, nodes: readonly Node[]): readonly Cause[] {
   const holders = nodes.filter(
     (node) =>
-      isAway(node) &&
+      nodeStateOf(node).kind === "unreachable" &&
       node.description?.floating?.some((one) => one.address === address && isHolder(one)),
   );
   if (holders.length === 0) return [];

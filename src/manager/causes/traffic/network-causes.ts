@@ -1,5 +1,6 @@
 /** Problems of nodes that cost a service connections: broken tunnels, lossy links, and rules that a kernel refuses. */
 import { onceForEach } from "../../../base/data/memo.ts";
+import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Node } from "../../../shared/cluster/objects.ts";
 import { type Cause, cause } from "../cause.ts";
 import { nodeCauses } from "../nodes/node-causes.ts";
@@ -13,7 +14,7 @@ const SHOWN_MAX = 3;
 /** By node. One pass over the nodes serves all services. */
 const causesByNode = onceForEach((nodes: readonly Node[]) => {
   const ofNodes = new Map<string, readonly Cause[]>();
-  for (const node of nodes.filter(({ status }) => status.state === "ready")) {
+  for (const node of nodes.filter((each) => nodeStateOf(each).kind === "ready")) {
     const found = nodeCauses(node)
       .filter(({ kind }) => ["closed-tunnel", "packet-loss", "node-kernel"].includes(kind))
       .map((one) => ({ ...one, problem: `node ${nodeName(node)}: ${one.problem}` }));

@@ -7,7 +7,7 @@ import {
   eventually,
   LoopbackCluster,
 } from "../../../daemon/testing/loopback-cluster.ts";
-import type { NodeEncryption, NodeState } from "../../../shared/cluster/objects.ts";
+import type { DockerNodeState, NodeEncryption } from "../../../shared/cluster/objects.ts";
 import { makeCluster, makeNode, makeOverlay } from "../../../shared/cluster/testing/factories.ts";
 import type { TunnelKeys } from "../../../shared/protocol/assignment.ts";
 import { createMemoryStore } from "../../store/testing/memory-store.ts";
@@ -63,7 +63,7 @@ test("an address belongs to its oldest node until that is down", async () => {
   const clock = new FakeClock();
   const store = createMemoryStore({ clock });
   const description = { encryption: { keys: [], sendsWith: 0 } };
-  const put = (id: string, state: NodeState) =>
+  const put = (id: string, state: DockerNodeState) =>
     store.update((tx) => {
       const node = tx.get("node", id as NodeID) ?? makeNode({ id, description });
       tx.put("node", { ...node, status: { state, addr: "192.168.99.101" } });

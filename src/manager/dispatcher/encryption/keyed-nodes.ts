@@ -1,7 +1,7 @@
 /** The nodes' addresses and public keys for encrypted tunnels, from the store. Pure. */
 import { isDeepStrictEqual } from "node:util";
+import { nodeStateOf, servesNothing } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Node } from "../../../shared/cluster/objects.ts";
-import { hasLeft, isOutOfService } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { KeyedNode } from "../../../shared/mesh/tunnel-peers.ts";
 import type { TunnelKeys } from "../../../shared/protocol/assignment.ts";
 import { wantedGeneration } from "../../store/queries/encryption.ts";
@@ -21,7 +21,9 @@ export function updateTunnelKeys(
   const nodes = new Map<string, KeyedNode>();
   const able = snapshot
     .list("node")
-    .filter((node) => node.description?.encryption !== undefined && !hasLeft(node));
+    .filter(
+      (node) => node.description?.encryption !== undefined && nodeStateOf(node).kind !== "left",
+    );
   const owners = ownersOf(able);
   for (const node of generation === 0 ? [] : able) {
     const [known, next] = [before?.nodes.get(node.id), keyedNode(node, owners)];
@@ -54,6 +56,6 @@ function keyedNode(node: Node, owners: ReadonlyMap<string, Node>): KeyedNode {
     address,
     keys: new Map(keys.map(({ generation, publicKey }) => [generation, publicKey])),
     sendsWith,
-    isDown: isOutOfService(node) || owners.get(address)?.id !== id,
+    isDown: servesNothing(nodeStateOf(node)) || owners.get(address)?.id !== id,
   };
 }

@@ -2,18 +2,12 @@
 
 import { present } from "../../../base/data/defined.ts";
 import type { AttachmentID, TaskID } from "../../../base/ids.ts";
+import { nodeStateOf, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import { isTaskStateAtLeast, type Node, type Task } from "../../../shared/cluster/objects.ts";
-import {
-  isDownWith,
-  isOver,
-  isSucceededSoon,
-  isWanted,
-  lacksRuntime,
-} from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isOver, isSucceededSoon, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { type MeshEndpoint } from "../../../shared/mesh/mesh.ts";
-import { NODE_STATES, type NodeCondition } from "../../../shared/mesh/node-states.ts";
 import type { OnDamage } from "../damaged-objects.ts";
-import { type Suspicions } from "../nodes/suspicions.ts";
+import type { Suspicion, Suspicions } from "../nodes/suspicions.ts";
 
 /** Results of probing the endpoints of nodes whose daemon does not answer. */
 export interface EndpointEvidence {
@@ -32,17 +26,20 @@ export interface EndpointFacts extends EndpointEvidence {
   readonly onDamage?: OnDamage;
 }
 
-/** The state of a node as it concerns one task. With `live-restore` or without a daemon, its tasks may differ. */
-function conditionOf(task: Task, node: Node, facts: EndpointEvidence): NodeCondition {
+/** What the store and the probes together say about a task. A suspected task keeps its connections, and a lost one does not. */
+type Reach = "reached" | "Engine away" | Suspicion["condition"] | "lost";
+
+function reachOf(task: Task, node: Node, facts: EndpointEvidence): Reach {
   const suspected = facts.suspicions.get(task.id)?.condition;
   if (facts.lost.has(task.id)) return suspected ?? "lost";
-  if (isDownWith(task, node)) {
-    if (lacksRuntime(node)) return "Engine away";
-    return facts.answering.has(task.id) ? "returning" : (suspected ?? "lost");
+  switch (presenceOf(task, node)) {
+    case "present":
+      return suspected === "returning" ? suspected : "reached";
+    case "absent":
+    case "orphaned":
+      if (nodeStateOf(node).kind === "Engine away") return "Engine away";
+      return facts.answering.has(task.id) ? "returning" : (suspected ?? "lost");
   }
-  if (task.status.interrupted === true) return "Engine stopping";
-  if (suspected === "returning") return suspected;
-  return node.status.state === "unknown" ? "daemon away" : "ready";
 }
 
 /**
@@ -60,13 +57,23 @@ export function endpointState(
 ): Pick<MeshEndpoint, "state" | "suspect"> | undefined {
   const { state, unhealthy, interrupted } = task.status;
   if (isOver(task) || !isTaskStateAtLeast(state, "assigned")) return undefined;
-  const { newConnections, openConnections } = NODE_STATES[conditionOf(task, node, facts)];
-  if (openConnections === "reset") return undefined;
-  if (openConnections === "kept until replaced" && isReplaced(task, ofService)) return undefined;
   const wouldServe = !unhealthy && !interrupted && (isWanted(task) || facts.last.has(task.id));
-  if (!wouldServe) return { state: "draining" };
-  if (newConnections === "served") return { state: state === "running" ? "live" : "starting" };
-  return { state: "draining", ...present({ suspect: newConnections === "last resort" }) };
+  // A suspect gets new connections only if its service has no other task.
+  const suspect = { state: "draining", ...present({ suspect: wouldServe }) } as const;
+  switch (reachOf(task, node, facts)) {
+    case "reached":
+      if (!wouldServe) return { state: "draining" };
+      return { state: state === "running" ? "live" : "starting" };
+    case "Engine away":
+      return { state: "draining" };
+    case "returning":
+      return suspect;
+    case "unreachable":
+    case "hung":
+      return isReplaced(task, ofService) ? undefined : suspect;
+    case "lost":
+      return undefined;
+  }
 }
 
 /** A task with local data stays wanted beside its replacement. */

@@ -4,8 +4,9 @@
  * take long. So the last serving tasks keep accepting clients meanwhile (docs/internals/decisions/0020). Pure.
  */
 
+import { presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
-import { isDownWith, isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { guarded, type OnDamage } from "../damaged-objects.ts";
 import type { EndpointEvidence, LastTasks } from "./endpoint-state.ts";
@@ -54,7 +55,7 @@ function lastOfService(
   const nodeOf = ({ nodeID }: Task) => snapshot.get("node", nodeID ?? "");
   const serving = tasks.filter((task) => {
     const { state, unhealthy } = task.status;
-    const isDown = isDownWith(task, nodeOf(task));
+    const isDown = presenceOf(task, nodeOf(task)) !== "present";
     return state === "running" && unhealthy !== true && !lost.has(task.id) && !isDown;
   });
   // A successor without a node may get one when this task has made room.

@@ -4,9 +4,9 @@ import { fromBinary } from "@bufbuild/protobuf";
 import fc from "fast-check";
 import type { ClusterID, NetworkID, TaskID } from "../../../base/ids.ts";
 import type {
+  DockerNodeState,
   Endpoint,
   Node,
-  NodeState,
   PortConfig,
   Task,
   TaskState,
@@ -112,7 +112,7 @@ function overlaysIn({ networks }: MeshTable): MeshTable["networks"] {
 
 async function endpointStateOf(
   init: TaskInit,
-  nodeState: NodeState = "ready",
+  nodeState: DockerNodeState = "ready",
   evidence = NO_EVIDENCE,
 ): Promise<string | undefined> {
   const store = await storeWithMesh();
@@ -214,7 +214,7 @@ test("a network with a local driver is no part of the mesh", async () => {
 test("an endpoint starts, is live, is draining, or is not there", async () => {
   const lost = { ...NO_EVIDENCE, lost: new Set(["t1" as TaskID]) };
   const answering = { ...NO_EVIDENCE, answering: new Set(["t1" as TaskID]) };
-  const rows: [string, TaskInit, NodeState, EndpointFacts, string | undefined][] = [
+  const rows: [string, TaskInit, DockerNodeState, EndpointFacts, string | undefined][] = [
     ["runs and is meant to", {}, "ready", NO_EVIDENCE, "live"],
     ["is to be stopped", { desiredState: "shutdown" }, "ready", NO_EVIDENCE, "draining"],
     ["is to be removed", { desiredState: "remove" }, "ready", NO_EVIDENCE, "draining"],
@@ -562,7 +562,7 @@ const steps = fc.oneof(
     kind: fc.constant("node" as const),
     id: nodeIDs,
     index: fc.integer({ min: 1, max: 3 }),
-    state: fc.constantFrom<NodeState>("ready", "down", "unknown"),
+    state: fc.constantFrom<DockerNodeState>("ready", "down", "unknown"),
   }),
   fc.record({ kind: fc.constant("nodeGone" as const), id: nodeIDs }),
   fc.record({ kind: fc.constant("network" as const), there: fc.boolean() }),

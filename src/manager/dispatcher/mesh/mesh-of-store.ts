@@ -10,8 +10,8 @@ import { byFamily } from "../../../base/net/ip-address.ts";
 import { reachableAddress } from "../../../shared/cluster/networks/cidr6.ts";
 import { MTU_OPTION } from "../../../shared/cluster/networks/network-constants.ts";
 import { isLocal } from "../../../shared/cluster/networks/network-properties.ts";
+import { nodeStateOf, servesNothing } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Network, Node } from "../../../shared/cluster/objects.ts";
-import { hasLeft, isOutOfService, isSpared } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   INGRESS,
   type MeshNode,
@@ -219,7 +219,9 @@ function meshNodeOf(node: Node | undefined, family: 4 | 6 | undefined): MeshNode
   const areAddresses = [underlayAddress, tunnelAddress].every(
     (address) => reachableAddress(address) !== undefined,
   );
-  if (hasLeft(node) || !areAddresses || !isOfFamily) return undefined;
+  const state = nodeStateOf(node);
+  if (state.kind === "left" || !areAddresses || !isOfFamily) return undefined;
+  const isDown = servesNothing(state) || ("isHostSilent" in state && state.isHostSilent);
   const { addresses = [], publishDefault, interfaces, uplinkMTU } = node.description ?? {};
   return {
     nodeID: node.id,
@@ -232,7 +234,7 @@ function meshNodeOf(node: Node | undefined, family: 4 | 6 | undefined): MeshNode
       publishDefault,
       interfaces,
       uplinkMTU,
-      down: isOutOfService(node) || isSpared(node) ? (true as const) : undefined,
+      down: isDown ? (true as const) : undefined,
       drained: node.spec.availability === "drain" ? (true as const) : undefined,
     }),
   };

@@ -4,6 +4,7 @@ import {
   isOnHostNetwork,
   publishedPorts,
 } from "../../../shared/cluster/networks/predefined-networks.ts";
+import { presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import {
   isUnderWay,
   type Node,
@@ -14,7 +15,7 @@ import {
 import { publishAccess } from "../../../shared/cluster/ports/publish-labels.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
 import { isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
-import { isAwayWith, isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { type MeshPort, type PublishedTask, portKey } from "../../../shared/mesh/mesh.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { type EndpointFacts, endpointState } from "./endpoint-state.ts";
@@ -27,7 +28,7 @@ export function routedPorts(
 ): readonly PortConfig[] {
   // Tasks on absent nodes serve no clients, and the node may never return.
   const reached = tasks.filter(
-    (task) => !isAwayWith(task, snapshot.get("node", task.nodeID ?? "")),
+    (task) => presenceOf(task, snapshot.get("node", task.nodeID ?? "")) !== "absent",
   );
   const ports = service?.endpoint?.ports ?? [];
   return ports.filter((port) => isIngress(port) || isLeaving(port, service, reached));

@@ -4,6 +4,7 @@ import { present } from "../../../base/data/defined.ts";
 import { withoutPrefixLength } from "../../../base/net/ip-address.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import { publishedPorts } from "../../../shared/cluster/networks/predefined-networks.ts";
+import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
 import {
   type Node,
   portsOverIPv6,
@@ -16,7 +17,6 @@ import {
   type RouteTargets,
   targetsOfRoutes,
 } from "../../../shared/cluster/routes/route-targets.ts";
-import { lacksRuntime } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { shortID, taskName } from "../../../shared/cluster/tasks/task-names.ts";
 import { expandHostname } from "../../../shared/cluster/tasks/template.ts";
 import {
@@ -154,9 +154,10 @@ export function containersOfNetwork(
     const [address, ...addresses6] = attachment.addresses.map(withoutPrefixLength);
     const endpoint = asEndpoint(id);
     if (address === undefined || node?.index === undefined) continue;
-    const isThere = facts.answering.has(endpoint) || lacksRuntime(node);
-    const isAway = facts.lost.has(endpoint) || (node.status.state === "down" && !isThere);
-    if (isAway && !facts.suspicions.has(endpoint)) continue;
+    const { kind } = nodeStateOf(node);
+    const isHostGone =
+      (kind === "unreachable" || kind === "left") && !facts.answering.has(endpoint);
+    if ((facts.lost.has(endpoint) || isHostGone) && !facts.suspicions.has(endpoint)) continue;
     const names = [...aliases, ...(containerID === undefined ? [] : [shortID(containerID)])];
     containers.set(id, {
       taskID: id,

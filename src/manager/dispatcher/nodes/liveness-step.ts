@@ -17,9 +17,8 @@ import { isDeepStrictEqual } from "node:util";
 import { unreachable } from "../../../base/assert.ts";
 import type { TaskID } from "../../../base/ids.ts";
 import { PROBE_TIMEOUT_MS } from "../../../base/net/endpoint-probe.ts";
-import { HUNG_MESSAGE, SPARED_MESSAGE } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { STATUS_MESSAGES } from "../../../shared/cluster/nodes/node-state.ts";
 import { SUSPICION_MS_MIN } from "../../../shared/mesh/gossip-limits.ts";
-import { NODE_STATES } from "../../../shared/mesh/node-states.ts";
 import { REJOIN_MS_MAX } from "../delay-plan.ts";
 import type { EndpointEvidence } from "../mesh/endpoint-state.ts";
 import type { HeartbeatTiming } from "./heartbeat.ts";
@@ -320,7 +319,7 @@ function receiveAnswers(
   }
   const { state, effects } = withEvidence(again, answers);
   const isPatienceOver = now - lastFrameAt >= timing.patienceMs;
-  if (NODE_STATES[isThere ? "daemon away" : failure].tasks === "kept") {
+  if (isThere) {
     const absence = isPatienceOver ? { ...UNKNOWN, lostTasks: [...answers.lost].sort() } : UNKNOWN;
     return {
       state: { ...state, phase: "unknown" },
@@ -332,14 +331,14 @@ function receiveAnswers(
       state: { ...state, phase: "unknown" },
       effects: [
         ...effects,
-        { kind: "absence", absence: { kind: "unknown", message: SPARED_MESSAGE } },
+        { kind: "absence", absence: { kind: "unknown", message: STATUS_MESSAGES.silentHost } },
       ],
     };
   }
   // A node without a daemon cannot correct its state if only the probes were lost.
   const retryUntil = phase === "unknown" ? now + timing.patienceMs : now;
   const silence = isPatienceOver ? FAILURE_WHILE_UNKNOWN : FAILURE;
-  const message = isHung ? HUNG_MESSAGE : silence;
+  const message = isHung ? STATUS_MESSAGES.hung : silence;
   return {
     state: { ...state, phase: "down", retryUntil },
     effects: [...effects, { kind: "absence", absence: { kind: "down", message } }],

@@ -3,7 +3,7 @@ import { unreachable } from "../../../base/assert.ts";
 import { type Timer } from "../../../base/clock.ts";
 import { defined } from "../../../base/data/defined.ts";
 import { KeeperWatch } from "../../../shared/mesh/keeper-watch.ts";
-import { lostAfterMs } from "../../../shared/mesh/node-states.ts";
+import { lostAfterMs } from "../../../shared/mesh/suspicion-times.ts";
 import type { EndpointEvidence } from "../mesh/endpoint-state.ts";
 import type { HeartbeatTiming } from "./heartbeat.ts";
 import {

@@ -6,12 +6,8 @@ import type { Clock, Timer } from "../../../base/clock.ts";
 import { present } from "../../../base/data/defined.ts";
 import { Reconciler, type Startable } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
+import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Node } from "../../../shared/cluster/objects.ts";
-import {
-  hasNeverConnected,
-  isAway,
-  lacksRuntime,
-} from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { PeerProblem } from "../../../shared/protocol/assignment.ts";
 import { findCluster } from "../../store/queries/finders.ts";
 import type { Store } from "../../store/store.ts";
@@ -124,7 +120,9 @@ export class NetworkDiagnosis implements Startable {
   async #storeFlaps(): Promise<void> {
     const { store, clock, log } = this.#components;
     const nodes = store.view().list("node");
-    const down = nodes.filter((node) => isAway(node) && !lacksRuntime(node)).map(({ id }) => id);
+    const down = nodes
+      .filter((node) => nodeStateOf(node).kind === "unreachable")
+      .map(({ id }) => id);
     const now = clock.monotonic();
     const flapping = this.#flaps.update(new Set(down), nodes.length, now);
     const leftMs = this.#flaps.nextChangeAt - now;
@@ -181,7 +179,7 @@ export class NetworkDiagnosis implements Startable {
         nodeID: id as string,
         hostname: description?.hostname ?? id,
         addr,
-        isDown: state === "down" || hasNeverConnected(member),
+        isDown: state === "down" || nodeStateOf(member).kind === "never connected",
         ownAddresses: description?.addresses ?? [],
       };
       return [dataPathAddr === undefined ? node : { ...node, dataPathAddr }];

@@ -2,9 +2,9 @@
 import { defined, present } from "../../../base/data/defined.ts";
 import { elsewhere, hostOf } from "../../../base/net/host-port.ts";
 import type {
+  DockerNodeState,
   Node,
   NodeDescription,
-  NodeState,
   NodeStatus,
 } from "../../../shared/cluster/objects.ts";
 import type { VolumeWriter } from "../../../shared/cluster/volumes/volume-writers.ts";
@@ -86,7 +86,7 @@ export async function markAllUnknown(store: Store): Promise<void> {
 
 function statusOf(
   node: Node,
-  state: NodeState,
+  state: DockerNodeState,
   message?: string,
   { addr, dataPathAddr }: NodeAddresses = node.status,
 ): NodeStatus {

@@ -1,6 +1,6 @@
 /** The endpoints of one node that may have failed with it, and keep their connections for a time. Pure. */
 import type { TaskID } from "../../../base/ids.ts";
-import { lostAfterMs } from "../../../shared/mesh/node-states.ts";
+import { lostAfterMs } from "../../../shared/mesh/suspicion-times.ts";
 
 /** A returning node reports its tasks within this time. Otherwise their stored states count. */
 const REPORT_MS_MAX = 5_000;

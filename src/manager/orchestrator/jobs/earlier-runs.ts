@@ -1,11 +1,12 @@
 /** Finds the tasks that must end before a job's task starts, so that two runs do not overlap. Pure. */
 import { onceForEach } from "../../../base/data/memo.ts";
+import { presenceIn } from "../../../shared/cluster/nodes/node-state.ts";
 import { isTaskStateAtLeast, type Task } from "../../../shared/cluster/objects.ts";
 import { awaitsNode } from "../../../shared/cluster/tasks/failover.ts";
 import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { isPrepared } from "../placement/drain-handover.ts";
 import type { ServiceContext } from "../service-context.ts";
-import { hasStopped, isOutOfReach, slotKeyOf } from "../slots/slots.ts";
+import { hasStopped, slotKeyOf } from "../slots/slots.ts";
 import { allowsOverlap } from "./scheduled-runs.ts";
 
 type JobContext = Pick<ServiceContext, "service" | "nodes" | "tasksOfNode">;
@@ -55,7 +56,7 @@ export function earlierRuns(
  */
 export function mayStart({ nodes }: JobContext, task: Task, earlier: EarlierRuns): boolean {
   if (earlier.awaited.length > 0) return false;
-  return !earlier.hasLost || (isPrepared(task) && !isOutOfReach(task, nodes));
+  return !earlier.hasLost || (isPrepared(task) && presenceIn(nodes, task) !== "absent");
 }
 
 function judged({ nodes }: JobContext, tasks: readonly Task[]): EarlierRuns {

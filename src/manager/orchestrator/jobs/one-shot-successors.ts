@@ -1,12 +1,13 @@
 /** The successor of a one-shot task whose node was given up. That node may return with the task, or with its result. */
 
+import { presenceIn } from "../../../shared/cluster/nodes/node-state.ts";
 import { isTaskStateAtLeast, type Task } from "../../../shared/cluster/objects.ts";
 import { isOneShot } from "../../../shared/cluster/services/one-shot.ts";
 import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { isPrepared } from "../placement/drain-handover.ts";
 import { isDirty, type ServiceContext } from "../service-context.ts";
 import type { SlotState } from "../slots/slot-state.ts";
-import { isOutOfReach, type Slot } from "../slots/slots.ts";
+import type { Slot } from "../slots/slots.ts";
 
 /** Finds waiting and stopped successors whose predecessor has completed after all. The slot then ends with that task. */
 export function repetitionIn(context: ServiceContext, { tasks }: Slot): SlotState | undefined {
@@ -28,7 +29,9 @@ export function mayFollow(context: ServiceContext, task: Task, { tasks }: Slot):
   return tasks
     .filter((other) => other !== task && !isOver(other))
     .filter(({ status }) => isTaskStateAtLeast(status.state, "assigned"))
-    .every((other) => (isOutOfReach(other, context.nodes) ? isPrepared(task) : !isWanted(other)));
+    .every((other) =>
+      presenceIn(context.nodes, other) === "absent" ? isPrepared(task) : !isWanted(other),
+    );
 }
 
 function isIdleSuccessor(task: Task): boolean {

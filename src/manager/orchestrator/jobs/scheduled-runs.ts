@@ -2,12 +2,13 @@
  * Begins and ends the runs of a job with `weft.schedule`. A run is an iteration of the job. One write begins it and records
  * its time as handled, so another leader neither repeats nor loses it.
  */
+
+import { presenceIn } from "../../../shared/cluster/nodes/node-state.ts";
 import type { JobStatus, ScheduleStatus, Service, Task } from "../../../shared/cluster/objects.ts";
 import { type Schedule, scheduleOf } from "../../../shared/cluster/services/schedule.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { isWaiting } from "../placement/failover.ts";
 import type { ServiceContext } from "../service-context.ts";
-import { isOutOfReach } from "../slots/slots.ts";
 
 /** Timers do not follow a step of the clock, so the time of day is read at least this often. */
 const LOOK_MS_MAX = 60_000;
@@ -59,7 +60,7 @@ function isBlocked(
 ): boolean {
   if (overlap === "replace") return false;
   const counted = unfinished.filter(
-    (task) => isWaiting(context, task) || !isOutOfReach(task, context.nodes),
+    (task) => isWaiting(context, task) || presenceIn(context.nodes, task) !== "absent",
   );
   const runs = new Set(counted.map(({ jobIteration }) => jobIteration));
   return runs.size >= (overlap === "allow" ? RUNS_AT_ONCE_MAX : 1);

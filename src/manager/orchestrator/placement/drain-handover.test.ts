@@ -1,7 +1,7 @@
 /** Tasks that leave a live node, and what their clients notice. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { NodeState, Task } from "../../../shared/cluster/objects.ts";
+import type { DockerNodeState, Task } from "../../../shared/cluster/objects.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { makeNetwork, makePort } from "../../../shared/cluster/testing/factories.ts";
 import { SimulatedCluster } from "../testing/simulated-cluster.ts";
@@ -19,7 +19,7 @@ function watchFewest(cluster: SimulatedCluster): () => number {
 }
 
 /** Sets the state of all nodes at once. */
-async function setAll(cluster: SimulatedCluster, state: NodeState): Promise<void> {
+async function setAll(cluster: SimulatedCluster, state: DockerNodeState): Promise<void> {
   await cluster.store.update((tx) => {
     for (const node of tx.list("node")) {
       tx.put("node", { ...node, status: { ...node.status, state } });

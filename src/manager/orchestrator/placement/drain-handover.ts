@@ -3,6 +3,8 @@
  * elsewhere, if clients would notice otherwise (docs/internals/decisions/0007). On an absent node it is kept too, since the node
  * may return before the successor runs (docs/internals/decisions/0018).
  */
+
+import { nodeStateOf, presenceIn, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import {
   isJob,
   isTaskStateAtLeast,
@@ -11,14 +13,9 @@ import {
 } from "../../../shared/cluster/objects.ts";
 import { targetPortsOf } from "../../../shared/cluster/ports/target-ports.ts";
 import { keepsData } from "../../../shared/cluster/tasks/failover.ts";
-import {
-  hasNeverConnected,
-  isDownWith,
-  isUnattended,
-  isWanted,
-} from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { PlacementRules, ServiceContext } from "../service-context.ts";
-import { hasEnded, isOutOfReach, isRunning, isServing } from "../slots/slots.ts";
+import { hasEnded, isRunning, isServing } from "../slots/slots.ts";
 import { mayReclaim } from "./failover.ts";
 
 /** After this the task is stopped, even if its successor does not run. */
@@ -46,7 +43,7 @@ export function handoverOf(
 ): Handover {
   const { nodes, service } = context;
   const mayComeBack = (each: Task) =>
-    isRunning(each) && isOutOfReach(each, nodes) && !isJob(service.spec);
+    isRunning(each) && presenceIn(nodes, each) === "absent" && !isJob(service.spec);
   const canGoOn = (each: Task) => canRunTwice(each) && serves(each, nodes.get(each.nodeID ?? ""));
   // An unhealthy task is about to end anyway.
   const isSick = ({ status }: Task) => status.unhealthy === true;
@@ -79,7 +76,9 @@ export function isLastToServe(
   staying: readonly Task[],
 ): boolean {
   const { nodes } = context;
-  const coming = staying.filter((other) => !isOutOfReach(other, nodes) && !lacksAddress(other));
+  const coming = staying.filter(
+    (other) => presenceIn(nodes, other) !== "absent" && !lacksAddress(other),
+  );
   if (coming.length === 0 || coming.some((other) => isServing(other, nodes))) return false;
   if (!canRunTwice(task) || !serves(task, nodes.get(task.nodeID ?? ""))) return false;
   return !isOverdue(context, task, coming);
@@ -153,12 +152,10 @@ function lacksAddress({ status }: Task): boolean {
  * not count.
  */
 export function isHopeless({ nodes }: Pick<ServiceContext, "nodes">, task: Task): boolean {
-  return isRefused(task) && ![...nodes.values()].some(isConnecting);
-}
-
-/** Whether the node has had a session, and is expected to have the next one soon. */
-export function isConnecting(node: Node): boolean {
-  return node.status.state === "unknown" && !isUnattended(node) && !hasNeverConnected(node);
+  return (
+    isRefused(task) &&
+    ![...nodes.values()].some((node) => nodeStateOf(node).kind === "reconnecting")
+  );
 }
 
 /**
@@ -174,5 +171,5 @@ function canRunTwice(task: Task): boolean {
 }
 
 function serves(task: Task, node: Node | undefined): boolean {
-  return isRunning(task) && node !== undefined && !isDownWith(task, node);
+  return isRunning(task) && presenceOf(task, node) === "present";
 }

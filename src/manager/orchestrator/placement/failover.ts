@@ -3,6 +3,7 @@
  * the same node. It takes its slot back from a replacement (docs/internals/decisions/0018).
  */
 import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
+import { nodeStateOf, presenceIn } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Node, Orchestration, Task } from "../../../shared/cluster/objects.ts";
 import {
   awaitsDaemon,
@@ -11,17 +12,11 @@ import {
   isOriginal,
   makesHome,
 } from "../../../shared/cluster/tasks/failover.ts";
-import { isAway, isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { homesOf } from "../../local-volumes/task-place.ts";
 import { hasClaimOn } from "../../local-volumes/volume-claims.ts";
 import type { PlacementRules, ServiceContext } from "../service-context.ts";
-import {
-  changedTasks,
-  isOutOfReach,
-  isRunning,
-  slotsOf,
-  withDesiredState,
-} from "../slots/slots.ts";
+import { changedTasks, isRunning, slotsOf, withDesiredState } from "../slots/slots.ts";
 
 /** Gives up tasks whose wait is over, and stops the replacements of tasks that have returned with their data. */
 export function failoverStep(
@@ -31,7 +26,7 @@ export function failoverStep(
 ): readonly Task[] {
   const isBack = (task: Task) =>
     isOriginal(task, nodeOf(context, task)) &&
-    !isOutOfReach(task, context.nodes) &&
+    presenceIn(context.nodes, task) !== "absent" &&
     !mustLeave(task);
   const replacements = slotsOf(tasks).flatMap(({ wanted }) => {
     const original = wanted.length > 1 ? wanted.find(isBack) : undefined;
@@ -53,7 +48,7 @@ function noteHome(context: ServiceContext, task: Task): Task {
 function noteWait({ nodes, deadlines }: ServiceContext, task: Task): Task {
   const { slot, nodeID, desiredState, orchestration } = task;
   if (slot === undefined || nodeID === undefined || (isOver(task) && !isWanted(task))) return task;
-  if (!isOutOfReach(task, nodes)) {
+  if (presenceIn(nodes, task) !== "absent") {
     if (orchestration?.isGivenUp !== true) return task;
     const { isGivenUp: _isGivenUp, ...rest } = orchestration;
     return { ...task, orchestration: rest };
@@ -79,7 +74,10 @@ export function atHomeOf(predecessor: Task | undefined, task: Task): Task {
 /** Binds a new slot's task to an absent node with its data. It then takes the slot back when that node returns. */
 export function atAbsentHome({ snapshot }: ServiceContext, task: Task): Task {
   if (task.nodeID !== undefined) return task;
-  const home = homesOf(snapshot, task).find(isAway);
+  const home = homesOf(snapshot, task).find((node) => {
+    const { kind } = nodeStateOf(node);
+    return kind === "unreachable" || kind === "Engine away";
+  });
   if (home === undefined || !meetsExpressions(task.spec.placement?.constraints, home)) return task;
   return noted({ ...task, nodeID: home.id }, { isAtHome: true });
 }

@@ -1,8 +1,9 @@
 /** Global services: one task on each node that is up, not drained, and meets the constraints. */
 
 import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
+import { canHostTasks, isDrainedOrGone } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Node, Task } from "../../../shared/cluster/objects.ts";
-import { hasLeft, isUsable, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type {
   PlacementRules,
   ServiceContext,
@@ -46,12 +47,12 @@ export function isOpen(context: ServiceOnNodes, node: Node | undefined): boolean
 }
 
 function isEligible(context: ServiceOnNodes, node: Node | undefined): boolean {
-  return isUsable(node) && isMeant(context, node);
+  return canHostTasks(node) && isMeant(context, node);
 }
 
 /** Whether the node should have a task, even if it is away. */
 function isMeant({ service }: ServiceOnNodes, node: Node | undefined): boolean {
   const expressions = service.spec.taskTemplate.placement?.constraints;
-  if (node === undefined || hasLeft(node) || node.spec.availability === "drain") return false;
+  if (node === undefined || isDrainedOrGone(node)) return false;
   return meetsExpressions(expressions, node);
 }

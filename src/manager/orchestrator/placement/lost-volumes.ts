@@ -1,11 +1,12 @@
 /** Finds the tasks that cannot keep a cluster volume: a user has drained it, or it was given away in their absence. */
 
+import { presenceIn } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Task, Volume, VolumeAttachment } from "../../../shared/cluster/objects.ts";
 import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { allowsUse, volumeUseOf } from "../../../shared/cluster/volumes/volume-access.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { isDirty, type PlacementRules, type ServiceContext } from "../service-context.ts";
-import { isOutOfReach, isRunning, slotKeyOf } from "../slots/slots.ts";
+import { isRunning, slotKeyOf } from "../slots/slots.ts";
 
 interface User {
   readonly task: Task;
@@ -60,5 +61,5 @@ function usersByVolume(context: ServiceContext, snapshot: Snapshot) {
 }
 
 function isActive({ nodes }: ServiceContext, task: Task): boolean {
-  return isWanted(task) && !isOver(task) && !isOutOfReach(task, nodes);
+  return isWanted(task) && !isOver(task) && presenceIn(nodes, task) !== "absent";
 }

@@ -1,7 +1,7 @@
 /** Replicated services: as many slots as the spec has replicas, on any node. */
 
+import { presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
-import { isDownWith } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { claimKeyOf, claimKeysOn, claimsMadeBy } from "../../local-volumes/volume-claims.ts";
 import type { PlacementRules, ServiceContext, WantedSlots } from "../service-context.ts";
 import { isSettled } from "../slots/restart-policy.ts";
@@ -18,7 +18,7 @@ export function replicatedRules(context: ServiceContext): PlacementRules {
       if (task.orchestration?.isDismissed === true) return true;
       const { nodeID } = task;
       const node = nodes.get(nodeID);
-      if (node === undefined || isDownWith(task, node)) return true;
+      if (node === undefined || presenceOf(task, node) !== "present") return true;
       if (node.spec.availability === "drain" || isRefusedAtHome(context, task, node)) return true;
       return !mayStay(task, service, node, () => tasksOfNode(nodeID));
     },

@@ -4,6 +4,7 @@
  * If the rebalancer gives the move up, the successor is removed, and the slot is as it was before.
  */
 
+import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { BegunMove } from "../../store/queries/rebalancing.ts";
@@ -67,7 +68,8 @@ function successorOf(
 function hasPassed(context: ServiceContext, task: Task): boolean {
   const { nodes, deadlines } = context;
   const node = nodes.get(task.nodeID ?? "");
-  if (node?.status.state !== "ready" || !isServing(task, nodes)) return false;
+  if (node === undefined || nodeStateOf(node).kind !== "ready" || !isServing(task, nodes))
+    return false;
   return (
     proofOf(context, { tasks: [task], wanted: [task] }).kind === "passed" &&
     deadlines.hasLasted(node.id, REPORT_MS_MAX)

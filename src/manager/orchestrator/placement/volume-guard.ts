@@ -5,13 +5,13 @@
 
 import { onceForEach } from "../../../base/data/memo.ts";
 import { canonicalHostPath } from "../../../base/disk/host-path.ts";
+import { presenceIn, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import { isTaskStateAtLeast, type Task } from "../../../shared/cluster/objects.ts";
 import { isShared, isWritable, keepsData } from "../../../shared/cluster/tasks/failover.ts";
-import { isDownWith, isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { followedVolumesOf, sourceOf } from "../../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../../store/store.ts";
 import type { ServiceContext } from "../service-context.ts";
-import { isOutOfReach } from "../slots/slots.ts";
 import { hasWaitedForStop } from "../slots/stop-wait.ts";
 
 /** A mount's data, and the node to which it belongs. */
@@ -54,12 +54,13 @@ function mayMeetOriginal({ nodes }: ServiceContext, snapshot: Snapshot, task: Ta
   if (!followedVolumesOf(task).some(({ isWritten }) => isWritten)) return false;
   return snapshot
     .tasksOfService(task.serviceID)
-    .some((old) => old.slot === task.slot && !isOver(old) && isOutOfReach(old, nodes));
+    .some((old) => old.slot === task.slot && !isOver(old) && presenceIn(nodes, old) === "absent");
 }
 
 /** Only the time counts in which the task could have started. */
 function hasWaited({ deadlines, nodes }: ServiceContext, task: Task, other: Task): boolean {
-  if (!isTaskStateAtLeast(task.status.state, "assigned") || isOutOfReach(task, nodes)) return false;
+  if (!isTaskStateAtLeast(task.status.state, "assigned") || presenceIn(nodes, task) === "absent")
+    return false;
   return hasWaitedForStop(deadlines, task, other);
 }
 
@@ -76,7 +77,7 @@ export function stoppingWritersBefore(snapshot: Snapshot, task: Task): readonly 
       .flatMap((node) =>
         // An absent node may return with its writer and take the task. Shared storage has the wait of a failover.
         stoppingAmong(snapshot.tasksOfNode(node.id)).filter(
-          (other) => !storage.isShared || !isDownWith(other, node),
+          (other) => !storage.isShared || presenceOf(other, node) === "present",
         ),
       )
       .filter((other) => writesTo(other, storage) && !goesOn(snapshot, task, other, storage));

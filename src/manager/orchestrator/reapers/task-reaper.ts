@@ -8,8 +8,9 @@ import { messageOf } from "../../../base/errors.ts";
 import { Reconciler, type Startable } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
 import { CHANGES_PER_PASS, passBudget } from "../../../base/time-budget.ts";
+import { nodeStateOf, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import { isTerminal, isUnderWay, type Task } from "../../../shared/cluster/objects.ts";
-import { hasLeft, isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { findCluster } from "../../store/queries/finders.ts";
 import { isRebalancingProgress } from "../../store/queries/rebalancing.ts";
 import type { Change, Snapshot, Store, StoreEvent } from "../../store/store.ts";
@@ -67,7 +68,10 @@ export class TaskReaper implements Startable {
 
   #servicesConcernedBy(change: Change): readonly string[] {
     if (change.kind === "task") return mayBeSurplus(change) ? [change.object.serviceID] : [];
-    if (change.kind !== "node" || !(change.action === "remove" || hasLeft(change.object)))
+    if (
+      change.kind !== "node" ||
+      !(change.action === "remove" || nodeStateOf(change.object).kind === "left")
+    )
       return [];
     return this.#store
       .view()
@@ -178,7 +182,7 @@ function surplus(slot: readonly Task[], limit: number): readonly Task[] {
 
 /** Whether an unwanted task's node was removed or has left, so that its end will never be reported. */
 function isOrphan(snapshot: Snapshot, task: Task): boolean {
-  if (isWanted(task) || task.nodeID === undefined) return false;
-  const node = snapshot.get("node", task.nodeID);
-  return node === undefined || hasLeft(node);
+  return (
+    !isWanted(task) && presenceOf(task, snapshot.get("node", task.nodeID ?? "")) === "orphaned"
+  );
 }

@@ -1,17 +1,18 @@
 /** Reads the state of a slot whose task has ended, or may not stay on its node. */
 
 import { onceForEach } from "../../../base/data/memo.ts";
+import { nodeStateOf, presenceIn, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import { isJob, isTerminal, type Task, type TaskState } from "../../../shared/cluster/objects.ts";
 import { isOneShot } from "../../../shared/cluster/services/one-shot.ts";
 import { isSameTemplate } from "../../../shared/cluster/tasks/task-dirty.ts";
-import { hasLeft, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { handoverOf, lastToLeave } from "../placement/drain-handover.ts";
 import { isDirty, type ServiceContext, type SlotContext } from "../service-context.ts";
 import { nextVersionOf } from "../updates/next-version.ts";
 import { takesSlotSoon } from "../updates/takeover.ts";
 import { isDelayOver, policyOf, shouldRestart } from "./restart-policy.ts";
 import type { SlotState } from "./slot-state.ts";
-import { hasEnded, isCompleteJob, isOutOfReach, isStored, isWell, type Slot } from "./slots.ts";
+import { hasEnded, isCompleteJob, isStored, isWell, type Slot } from "./slots.ts";
 
 export function departureIn(context: SlotContext, slot: Slot): SlotState | undefined {
   let state: SlotState | undefined;
@@ -29,9 +30,10 @@ function departureOf(context: SlotContext, slot: Slot, task: Task): SlotState | 
   const { rules, nodes } = context;
   if (rules.mustLeave(task)) return leavingOf(context, slot, task);
   // A task that ended on an absent node is replaced when the node returns.
-  if (!hasEnded(task) || isOutOfReach(task, nodes) || !isDelayOver(context, task)) return undefined;
+  if (!hasEnded(task) || presenceIn(nodes, task) === "absent" || !isDelayOver(context, task))
+    return undefined;
   const continues = (other: Task) =>
-    !hasEnded(other) && !isOutOfReach(other, nodes) && !rules.mustLeave(other);
+    !hasEnded(other) && presenceIn(nodes, other) !== "absent" && !rules.mustLeave(other);
   if (!rules.mayReplace(task) || substitutesFor(context, slot, task).some(continues))
     return unneeded(task);
   if (hasEndedWithNode(task)) return { kind: "rebooted", task };
@@ -45,7 +47,7 @@ function leavingOf(context: SlotContext, slot: Slot, task: Task): SlotState | un
   if (policyOf(task).condition === "none")
     return mayEndThere(context, task) ? undefined : unneeded(task);
   if (task.status.state === "complete" && isOneShot(task)) return unneeded(task);
-  const end = isOutOfReach(task, nodes) ? endOfReplacement(slot) : undefined;
+  const end = presenceIn(nodes, task) === "absent" ? endOfReplacement(slot) : undefined;
   if (end !== undefined) return end === "complete" ? unneeded(task) : undefined;
   const handover = handoverOf(context, task, substitutesFor(context, slot, task), rules);
   if (handover === "wait") return undefined;
@@ -95,8 +97,15 @@ function hasEndedWithNode(task: Task): boolean {
  */
 function mayEndThere({ nodes, service }: ServiceContext, task: Task): boolean {
   const node = nodes.get(task.nodeID ?? "");
-  if (hasEnded(task) || node === undefined || hasLeft(node)) return false;
-  return isJob(service.spec) || node.status.state === "down" || isOutOfReach(task, nodes);
+  if (hasEnded(task) || node === undefined) return false;
+  switch (presenceOf(task, node)) {
+    case "present":
+      return isJob(service.spec) || nodeStateOf(node).kind === "Engine away";
+    case "absent":
+      return true;
+    case "orphaned":
+      return false;
+  }
 }
 
 /** How the last replacement of a task on an absent node has ended. Undefined while one runs or is about to. */

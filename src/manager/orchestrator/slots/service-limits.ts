@@ -1,5 +1,6 @@
 /** The limits that a service sets for the actions of all its slots together. */
 
+import { presenceIn } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
 import { parallelismOf } from "../../../shared/cluster/services/update-config.ts";
 import {
@@ -13,7 +14,7 @@ import { lacksRoom } from "../updates/missing-room.ts";
 import { nextVersionOf } from "../updates/next-version.ts";
 import { isDelayOver } from "./restart-policy.ts";
 import type { Limits } from "./slot-state.ts";
-import { isComing, isOutOfReach, isServing, type Slot, slotsOf } from "./slots.ts";
+import { isComing, isServing, type Slot, slotsOf } from "./slots.ts";
 
 /** `turns` is the number of outdated slots that may get the latest version in this plan. */
 export function limitsOf(context: SlotContext, turns: number): Limits {
@@ -51,7 +52,7 @@ function isBetween(context: ServiceContext, { tasks, wanted }: Slot): boolean {
   if (tasks.some((task) => hasFailed(task) && !isDirty(context, task))) return false;
   const isStarting = (task: Task) =>
     isComing(task) &&
-    !isOutOfReach(task, context.nodes) &&
+    presenceIn(context.nodes, task) !== "absent" &&
     isDelayOver(context, task) &&
     !lacksRoom(context, task);
   return wanted.some(isStarting);

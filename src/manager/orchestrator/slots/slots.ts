@@ -2,6 +2,7 @@
 
 import { assert } from "../../../base/assert.ts";
 import { onceForEach } from "../../../base/data/memo.ts";
+import { nodeStateOf, presenceIn, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import {
   isTaskStateAtLeast,
   isTerminal,
@@ -11,12 +12,7 @@ import {
 } from "../../../shared/cluster/objects.ts";
 import { canaryPercentOf } from "../../../shared/cluster/services/canary.ts";
 import { keepsData } from "../../../shared/cluster/tasks/failover.ts";
-import {
-  isAwayWith,
-  isOver,
-  isUnattended,
-  isWanted,
-} from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { SlotOrNode } from "../service-context.ts";
 
 export interface Slot {
@@ -84,13 +80,20 @@ export function hasStopped(task: Task, nodes: ReadonlyMap<string, Node>): boolea
   if (isOver(task)) return true;
   if (task.nodeID === undefined) return false;
   const node = nodes.get(task.nodeID);
-  if (node === undefined || node.status.state === "down" || isAwayWith(task, node)) return true;
-  return isUnattended(node) && !keepsData(task.spec);
-}
-
-/** Whether the task's node is unreachable. It may return with the task. */
-export function isOutOfReach(task: Task, nodes: ReadonlyMap<string, Node>): boolean {
-  return task.nodeID !== undefined && isAwayWith(task, nodes.get(task.nodeID));
+  if (presenceOf(task, node) !== "present") return true;
+  switch (nodeStateOf(node).kind) {
+    case "ready":
+    case "never connected":
+    case "reconnecting":
+      return false;
+    case "daemon away":
+      return !keepsData(task.spec);
+    case "Engine away":
+    case "unreachable":
+    case "left":
+    case "removed":
+      return true;
+  }
 }
 
 export function isRunning({ status }: Task): boolean {
@@ -104,7 +107,7 @@ export function isWell(task: Task): boolean {
 
 /** Whether clients reach the task: it is healthy, and its node is reachable. */
 export function isServing(task: Task, nodes: ReadonlyMap<string, Node>): boolean {
-  return isWell(task) && !isOutOfReach(task, nodes);
+  return isWell(task) && presenceIn(nodes, task) !== "absent";
 }
 
 /** Whether the task ended by itself while it should have run. */

@@ -1,6 +1,7 @@
 /** Reads whether a task that waits in the desired state READY may start. */
 
 import { onceForEach } from "../../../base/data/memo.ts";
+import { presenceIn } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
 import { isOneShot } from "../../../shared/cluster/services/one-shot.ts";
 import { isStopFirst } from "../../../shared/cluster/services/update-config.ts";
@@ -16,7 +17,7 @@ import {
 } from "../service-context.ts";
 import { isDelayOver } from "./restart-policy.ts";
 import type { SlotState } from "./slot-state.ts";
-import { byAge, hasEnded, hasStopped, isOutOfReach, type Slot, slotKeyOf } from "./slots.ts";
+import { byAge, hasEnded, hasStopped, type Slot, slotKeyOf } from "./slots.ts";
 import { hasWaitedForStop } from "./stop-wait.ts";
 
 export function startIn(context: SlotContext, slot: Slot): SlotState | undefined {
@@ -61,7 +62,7 @@ function isSlotFree(
   { mustLeave }: Pick<PlacementRules, "mustLeave">,
 ): boolean {
   const { deadlines, nodes, service } = context;
-  if (task.orchestration?.isAtHome === true && isOutOfReach(task, nodes)) return false;
+  if (task.orchestration?.isAtHome === true && presenceIn(nodes, task) === "absent") return false;
   if (slot.tasks.some((other) => other !== task && isWaiting(context, other))) return false;
   if (isOneShotService(task) && !mayFollow(context, task, slot)) return false;
   // A task that is being updated continues until its replacement is prepared.
@@ -69,7 +70,7 @@ function isSlotFree(
     isDirty(context, other) &&
     (!isDirty(context, task) || byAge(other, task) < 0) &&
     !hasEnded(other) &&
-    !isOutOfReach(other, nodes) &&
+    presenceIn(nodes, other) !== "absent" &&
     !mustLeave(other);
   if (isStopFirst(service) && slot.wanted.some(goesOn)) return false;
   const stopping = slot.tasks.filter((other) => !isWanted(other) && !hasStopped(other, nodes));

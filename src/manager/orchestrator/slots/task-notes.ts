@@ -1,20 +1,13 @@
 /** Records on each task what later plans need to know. A note starts and stops nothing. */
 
 import { withServiceLabels } from "../../../shared/cluster/labels/label-copies.ts";
+import { presenceIn } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
 import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { ServiceContext } from "../service-context.ts";
 import { noteAwaitedPorts } from "../updates/awaited-ports.ts";
 import { isMonitored } from "../updates/proof.ts";
-import {
-  changedTasks,
-  hasEnded,
-  isCanary,
-  isCompleteJob,
-  isOnTrial,
-  isOutOfReach,
-  isRunning,
-} from "./slots.ts";
+import { changedTasks, hasEnded, isCanary, isCompleteJob, isOnTrial, isRunning } from "./slots.ts";
 
 /** A node that has returned reports the state of its tasks within this time. */
 const RETURN_MS_MAX = 60_000;
@@ -39,7 +32,7 @@ function noteLabels({ service }: ServiceContext, task: Task): Task {
 function noteAway({ nodes, deadlines }: ServiceContext, task: Task): Task {
   if (!isWanted(task) || isCompleteJob(task)) return task;
   const { orchestration } = task;
-  const isAbsent = isOutOfReach(task, nodes);
+  const isAbsent = presenceIn(nodes, task) === "absent";
   if (orchestration?.wasAway !== true)
     return isAbsent ? { ...task, orchestration: { ...orchestration, wasAway: true } } : task;
   const node = nodes.get(task.nodeID ?? "");

@@ -1,6 +1,7 @@
 /** Decides whether the services that `weft.after` names are ready. Pure. */
 import { onceForEach } from "../../../base/data/memo.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
+import { canHostTasks, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import {
   isJob,
   type Service,
@@ -9,12 +10,7 @@ import {
 } from "../../../shared/cluster/objects.ts";
 import { fullNames, serviceMeant } from "../../../shared/cluster/services/start-order.ts";
 import { isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
-import {
-  isAwayWith,
-  isDeferred,
-  isUsable,
-  isWanted,
-} from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isDeferred, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { isSettled } from "../slots/restart-policy.ts";
 import { isWell, type Slot, slotsOf } from "../slots/slots.ts";
@@ -58,7 +54,8 @@ function stateOf(snapshot: Snapshot, service: Service) {
     .tasksOfService(service.id)
     .filter((task) => isOfPresentSpec(snapshot, service, task));
   const mustComplete = isJob(service.spec) || taskTemplate.restartPolicy?.condition === "none";
-  const serves = (task: Task) => isWanted(task) && isWell(task) && !isAwayWith(task, nodeOf(task));
+  const serves = (task: Task) =>
+    isWanted(task) && isWell(task) && presenceOf(task, nodeOf(task)) !== "absent";
   if (!mustComplete && tasks.some(serves)) return "ready";
 
   const isComplete = (slot: Slot) =>
@@ -67,7 +64,7 @@ function stateOf(snapshot: Snapshot, service: Service) {
   // A global service owes no task to a node that is away or drained.
   const slots = slotsOf(tasks).filter(
     (slot) =>
-      isComplete(slot) || "slot" in slot.slotOrNode || isUsable(nodeOf(slot.tasks[0] as Task)),
+      isComplete(slot) || "slot" in slot.slotOrNode || canHostTasks(nodeOf(slot.tasks[0] as Task)),
   );
   const total =
     mode.replicated?.replicas ?? mode.replicatedJob?.totalCompletions ?? Math.max(1, slots.length);

@@ -11,6 +11,7 @@ import {
   type ServiceUpdate,
   updateService,
 } from "../../../daemon/api/services/service-writes.ts";
+import { presenceIn } from "../../../shared/cluster/nodes/node-state.ts";
 import {
   isTaskStateAtLeast,
   isTerminal,
@@ -35,7 +36,6 @@ import { hostPortsOf } from "../../scheduler/node-info.ts";
 import type { Change, Snapshot, Store } from "../../store/store.ts";
 import { createMemoryStore } from "../../store/testing/memory-store.ts";
 import { startControlLoops } from "../control-loops.ts";
-import { isOutOfReach } from "../slots/slots.ts";
 
 /** After this many turns of the event loop without a write, the cluster is at rest. */
 const QUIET_TURNS = 30;
@@ -203,7 +203,7 @@ export class SimulatedCluster {
     return snapshot
       .tasksOfService(serviceID)
       .filter((task) => task.status.state === "running" && isWanted(task))
-      .filter((task) => task.status.unhealthy !== true && !isOutOfReach(task, nodes))
+      .filter((task) => task.status.unhealthy !== true && presenceIn(nodes, task) !== "absent")
       .sort(
         (a, b) => (a.slot ?? 0) - (b.slot ?? 0) || (a.nodeID ?? "").localeCompare(b.nodeID ?? ""),
       );

@@ -6,6 +6,7 @@
 import { present } from "../../../base/data/defined.ts";
 import { millisecondsOf } from "../../../base/text/duration.ts";
 import { shortList } from "../../../base/text/short-list.ts";
+import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
 import {
   type AwaitedPorts,
   isTerminal,
@@ -108,7 +109,11 @@ function isWaitOver(
   if (!deadlines.reached(task.id, Date.parse(since), waitMs)) return false;
   // The task may have begun to listen while its node could not report that.
   const node = nodes.get(task.nodeID ?? "");
-  return node?.status.state === "ready" && deadlines.hasLasted(node.id, REPORT_MS_MAX);
+  return (
+    node !== undefined &&
+    nodeStateOf(node).kind === "ready" &&
+    deadlines.hasLasted(node.id, REPORT_MS_MAX)
+  );
 }
 
 /**

@@ -3,6 +3,7 @@
  * steps of a plan do not see it, and plan the service as if it still had its stable version.
  */
 
+import { presenceIn } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Service, Task } from "../../../shared/cluster/objects.ts";
 import {
   type CanaryWait,
@@ -29,7 +30,6 @@ import {
   changedTasks,
   hasEnded,
   isCanary,
-  isOutOfReach,
   isServing,
   type Slot,
   slotsOf,
@@ -96,7 +96,7 @@ function hasFailedEarly(context: ServiceContext, task: Task): boolean {
 function mayContinue(context: ServiceContext, task: Task, { mustLeave }: PlacementRules): boolean {
   if (!hasTasks(context.service) || isDirty(context, task) || mustLeave(task)) return false;
   if (hasEnded(task)) return !isDelayOver(context, task);
-  return !isOutOfReach(task, context.nodes) || isWaiting(context, task);
+  return presenceIn(context.nodes, task) !== "absent" || isWaiting(context, task);
 }
 
 function hasTasks(service: Service): boolean {

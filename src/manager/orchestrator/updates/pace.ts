@@ -1,6 +1,7 @@
 /** An update's pace: how many outdated slots get their turn, and in which order. */
 
 import { millisecondsOf } from "../../../base/text/duration.ts";
+import { canHostTasks, presenceIn } from "../../../shared/cluster/nodes/node-state.ts";
 import { isTaskStateAtLeast, type Service, type Task } from "../../../shared/cluster/objects.ts";
 import {
   configOf,
@@ -8,13 +9,13 @@ import {
   parallelismOf,
 } from "../../../shared/cluster/services/update-config.ts";
 import { isSameTemplate } from "../../../shared/cluster/tasks/task-dirty.ts";
-import { isUsable, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { holdsRoom } from "../../scheduler/node-info.ts";
 import { isRefused } from "../placement/drain-handover.ts";
 import { isWaiting } from "../placement/failover.ts";
 import { isDirty, type ServiceContext } from "../service-context.ts";
 import { policyOf } from "../slots/restart-policy.ts";
-import { isComing, isOutOfReach, isServing, type Slot } from "../slots/slots.ts";
+import { isComing, isServing, type Slot } from "../slots/slots.ts";
 import { lacksRoom } from "./missing-room.ts";
 import type { Proof } from "./proof.ts";
 
@@ -33,7 +34,7 @@ export function freeTurns(context: ServiceContext, judged: readonly JudgedSlot[]
 /** The task for whose start the update waits. A restart in a slot that has passed or failed delays nothing. */
 function awaitedIn(context: ServiceContext, { slot, proof }: JudgedSlot): Task | undefined {
   if (proof.kind === "untried" || proof.kind === "failed") return undefined;
-  const isAbsent = (task: Task) => isOutOfReach(task, context.nodes);
+  const isAbsent = (task: Task) => presenceIn(context.nodes, task) === "absent";
   if (proof.kind === "starting")
     return isAbsent(proof.task) && staysAbsent(context, proof.task) ? undefined : proof.task;
   return slot.wanted.find(
@@ -74,7 +75,8 @@ export function awaitedTasks(
 
 /** A slot has no excuse while it has a node, or if the update has stopped its serving task on a node that remains. */
 function isExcused(context: ServiceContext, { tasks, wanted }: Slot, task: Task): boolean {
-  const hasNode = (other: Task) => holdsRoom(other) && !isOutOfReach(other, context.nodes);
+  const hasNode = (other: Task) =>
+    holdsRoom(other) && presenceIn(context.nodes, other) !== "absent";
   if (!isRefused(task) || wanted.some(hasNode)) return false;
   const { orchestration, specVersion } = task;
   const hasCostTask =
@@ -82,7 +84,7 @@ function isExcused(context: ServiceContext, { tasks, wanted }: Slot, task: Task)
     orchestration.isExcused !== true &&
     specVersion.index === context.service.specVersion.index;
   const left = tasks.findLast(({ nodeID }) => nodeID !== undefined)?.nodeID;
-  const isNodeLost = left !== undefined && !isUsable(context.nodes.get(left));
+  const isNodeLost = left !== undefined && !canHostTasks(context.nodes.get(left));
   return (!hasCostTask || isNodeLost) && lacksRoom(context, task);
 }
 
@@ -94,7 +96,7 @@ function mayPassSlots(context: ServiceContext, judged: readonly JudgedSlot[]): b
   const isPlaced = (task: Task) =>
     isTaskStateAtLeast(task.status.state, "assigned") && !isDirty(context, task);
   const isStarting = (task: Task) =>
-    isComing(task) && !isOutOfReach(task, context.nodes) && !lacksRoom(context, task);
+    isComing(task) && presenceIn(context.nodes, task) !== "absent" && !lacksRoom(context, task);
   return (
     judged.some(({ slot }) => slot.tasks.some(isPlaced)) ||
     !judged.some(({ slot, proof }) => proof.kind === "untried" && slot.wanted.some(isStarting))

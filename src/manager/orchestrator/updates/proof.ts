@@ -5,6 +5,7 @@
 
 import { onceForEach } from "../../../base/data/memo.ts";
 import { millisecondsOf } from "../../../base/text/duration.ts";
+import { nodeStateOf, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import {
   isTerminal,
   isUnderWay,
@@ -16,9 +17,9 @@ import { isOneShot } from "../../../shared/cluster/services/one-shot.ts";
 import { DEFAULT_MONITOR_MS } from "../../../shared/cluster/services/service-defaults.ts";
 import { configOf } from "../../../shared/cluster/services/update-config.ts";
 import { isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
-import { isAwayWith, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { Snapshot } from "../../store/store.ts";
-import { isConnecting, isRefused } from "../placement/drain-handover.ts";
+import { isRefused } from "../placement/drain-handover.ts";
 import { isDirty, type ServiceContext } from "../service-context.ts";
 import { dueMsOf, failuresBefore, isPeriodic } from "../slots/restart-counts.ts";
 import { isSettled, shouldRestart } from "../slots/restart-policy.ts";
@@ -58,7 +59,7 @@ export function proofOf(
   // A node without a session cannot report a failure.
   const hasPassed =
     deadlines.reached(task.id, Date.parse(runningAt), monitorMsOf(service, task)) &&
-    !(node && isConnecting(node));
+    nodeStateOf(node).kind !== "reconnecting";
   return { kind: hasPassed ? "passed" : "monitored", task };
 }
 
@@ -147,6 +148,6 @@ export function worksEverywhere(snapshot: Snapshot, service: Service, nowMs: num
     runMsOf(task, nowMs) >= monitorMsOf(service, task);
   const tasks = slotsOf(snapshot.tasksOfService(service.id))
     .flatMap((slot) => (isSettled(slot, service) ? slot.tasks.slice(-1) : slot.wanted))
-    .filter((task) => !isAwayWith(task, nodeOf(task)) && !isRefused(task));
+    .filter((task) => presenceOf(task, nodeOf(task)) !== "absent" && !isRefused(task));
   return tasks.some(isOldEnough) && tasks.every(works);
 }

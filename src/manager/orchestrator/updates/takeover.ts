@@ -2,6 +2,7 @@
 
 import { onceForEach } from "../../../base/data/memo.ts";
 import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
+import { presenceIn } from "../../../shared/cluster/nodes/node-state.ts";
 import { isTaskStateAtLeast, isUnderWay, type Task } from "../../../shared/cluster/objects.ts";
 import { isStopFirst } from "../../../shared/cluster/services/update-config.ts";
 import { failoverMsOf, keepsData } from "../../../shared/cluster/tasks/failover.ts";
@@ -18,7 +19,6 @@ import type { SlotState } from "../slots/slot-state.ts";
 import {
   hasEnded,
   isCompleteJob,
-  isOutOfReach,
   isRunning,
   isServing,
   isWell,
@@ -117,7 +117,7 @@ function awaitsOldTasks(context: SlotContext, slot: Slot, replacement: Task): bo
   const isNext =
     isPrepared(replacement) ||
     (isHopeless(context, replacement) &&
-      !isOutOfReach(replacement, context.nodes) &&
+      presenceIn(context.nodes, replacement) !== "absent" &&
       !awaitsClosedHome(context, replacement, staying) &&
       holdAddressesFor(staying, replacement) &&
       wouldFit(context, replacement, freedByUpdates(context)));

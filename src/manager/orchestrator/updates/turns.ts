@@ -3,6 +3,7 @@
 import { present } from "../../../base/data/defined.ts";
 import { onceForEach } from "../../../base/data/memo.ts";
 import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
+import { presenceIn } from "../../../shared/cluster/nodes/node-state.ts";
 import {
   isTaskStateAtLeast,
   isTerminal,
@@ -27,15 +28,7 @@ import { newTask } from "../slots/new-tasks.ts";
 import { hasFailed } from "../slots/restart-counts.ts";
 import { isSettled, shouldRestart } from "../slots/restart-policy.ts";
 import type { SlotState } from "../slots/slot-state.ts";
-import {
-  byAge,
-  isComing,
-  isOutOfReach,
-  isRunning,
-  isServing,
-  isStored,
-  type Slot,
-} from "../slots/slots.ts";
+import { byAge, isComing, isRunning, isServing, isStored, type Slot } from "../slots/slots.ts";
 import { portsToAwait } from "./awaited-ports.ts";
 
 export function outdatedIn(context: SlotContext, slot: Slot): SlotState | undefined {
@@ -117,7 +110,7 @@ export function idleTasksOf(context: SlotContext, { wanted }: Slot): readonly Ta
 /** An update must not separate a task from the data for which it has just waited, unless a constraint requires that. */
 function keepsHome({ nodes, service }: ServiceContext, task: Task): boolean {
   const node = nodes.get(task.nodeID ?? "");
-  if (node === undefined || isOutOfReach(task, nodes)) return false;
+  if (node === undefined || presenceIn(nodes, task) === "absent") return false;
   if (task.orchestration?.wasAway !== true && isRunning(task)) return false;
   return meetsExpressions(service.spec.taskTemplate.placement?.constraints, node);
 }

@@ -4,6 +4,7 @@
  */
 
 import { defined } from "../../../base/data/defined.ts";
+import { presenceIn } from "../../../shared/cluster/nodes/node-state.ts";
 import {
   isUnderWay,
   isUnfinished,
@@ -15,7 +16,7 @@ import { restoredSpec } from "../../../shared/cluster/services/scale-labels.ts";
 import { configOf } from "../../../shared/cluster/services/update-config.ts";
 import { isWaiting } from "../placement/failover.ts";
 import type { ServiceContext } from "../service-context.ts";
-import { isComing, isOutOfReach, type Slot } from "../slots/slots.ts";
+import { isComing, type Slot } from "../slots/slots.ts";
 import { isOverdue, lackText } from "./awaited-ports.ts";
 import { awaitedTasks, freeTurns, type JudgedSlot } from "./pace.ts";
 import { countsFailures, proofOf } from "./proof.ts";
@@ -100,7 +101,7 @@ function stallOf(context: ServiceContext, { judged, outdated }: Progress): strin
   const { nodes, deadlines } = context;
   const isStuck = (task: Task) =>
     isWaiting(context, task) &&
-    !isOutOfReach(task, nodes) &&
+    presenceIn(nodes, task) !== "absent" &&
     deadlines.hasLasted(task.nodeID ?? "", STALL_MS_MAX);
   const starting = judged.filter(({ proof }) => proof.kind === "starting" && isComing(proof.task));
   const next = starting.length === 0 ? outdated : starting.map(({ slot }) => slot);

@@ -15,7 +15,7 @@ import {
 } from "../../../base/net/endpoint-probe.ts";
 import { KeeperWatch } from "../../../shared/mesh/keeper-watch.ts";
 import type { MeshEndpoint } from "../../../shared/mesh/mesh.ts";
-import { lostAfterMs } from "../../../shared/mesh/node-states.ts";
+import { lostAfterMs } from "../../../shared/mesh/suspicion-times.ts";
 
 /**
  * The pause between two rounds. It doubles while all endpoints answer, because only the gossip of their node may be

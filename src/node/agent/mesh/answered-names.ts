@@ -17,7 +17,6 @@ import {
   type PublishedTask,
   usesLastResort,
 } from "../../../shared/mesh/mesh.ts";
-import { NODE_STATES } from "../../../shared/mesh/node-states.ts";
 import {
   isDomainName,
   type NamedPort,
@@ -128,8 +127,7 @@ const overlayServiceGroups = onceForEach((service: MeshService): readonly NameGr
 
 /** A client cannot wait at a task's own address as it does at a virtual IP. So it waits for the name. */
 function delayOf(service: MeshService): Pick<NameEntry, "delayed" | "members"> {
-  const usual = usesLastResort(service) ? "unreachable" : "ready";
-  if (NODE_STATES[service.awaited ? "Engine stopping" : usual].names !== "delayed") return {};
+  if (!service.awaited && !usesLastResort(service)) return {};
   return { delayed: true, ...present({ members: service.endpoints.flatMap(addressesOf) }) };
 }
 

@@ -26,7 +26,8 @@ import type { Topology } from "./volume.ts";
 
 export const NODE_AVAILABILITIES = ["active", "pause", "drain"] as const;
 export type NodeAvailability = (typeof NODE_AVAILABILITIES)[number];
-export type NodeState = "unknown" | "down" | "ready" | "disconnected";
+/** The state in Docker's API. `nodeStateOf` gives the finer one on which Weft decides. */
+export type DockerNodeState = "unknown" | "down" | "ready" | "disconnected";
 export type NodeRole = NodeSpec["role"];
 
 export const nodeSpec = struct("swarm.NodeSpec", {
@@ -177,7 +178,7 @@ export interface PortProblem {
 }
 
 export interface NodeStatus {
-  readonly state: NodeState;
+  readonly state: DockerNodeState;
   readonly message?: string;
   /** The source address of its session, or its advertised address. */
   readonly addr: string;

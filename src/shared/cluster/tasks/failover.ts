@@ -3,6 +3,7 @@
 import { canonicalHostPath } from "../../../base/disk/host-path.ts";
 import type { Wait } from "../labels/basic-values.ts";
 import { LABELS } from "../labels/label-table.ts";
+import { isDrainedOrGone, nodeStateOf } from "../nodes/node-state.ts";
 import {
   isTaskStateAtLeast,
   isTerminal,
@@ -12,7 +13,7 @@ import {
   type TaskSpec,
 } from "../objects.ts";
 import { isOneShot } from "../services/one-shot.ts";
-import { hasLeft, isOver, isUnattended, isWanted } from "./task-lifecycle.ts";
+import { isOver, isWanted } from "./task-lifecycle.ts";
 
 /** The wait of a task that must not run twice. It outlasts the restart of a switch or of a Docker Engine. */
 const DEFAULT_WAIT: Wait = { ms: 30_000, text: "30s" };
@@ -130,7 +131,7 @@ export function failoverMsOf(task: Task, node?: Node): number {
 
 /** Whether the node cannot stop or start the task at present, and no other task may take its slot. */
 export function awaitsNode(task: Task, node: Node | undefined): boolean {
-  if (!isExpected(node) || node.status.state === "ready") return false;
+  if (isDrainedOrGone(node) || nodeStateOf(node).kind === "ready") return false;
   if (task.orchestration?.isGivenUp === true || (isOver(task) && !isWanted(task))) return false;
   return failoverMsOf(task) > 0;
 }
@@ -138,17 +139,14 @@ export function awaitsNode(task: Task, node: Node | undefined): boolean {
 /** Whether a job has begun on a host that still answers. It runs or is done, and only the absent daemon knows which. */
 export function awaitsDaemon({ jobIteration, status }: Task, node: Node | undefined): boolean {
   const hasBegun = isTaskStateAtLeast(status.state, "starting") && !isTerminal(status.state);
-  return jobIteration !== undefined && hasBegun && node !== undefined && isUnattended(node);
+  return jobIteration !== undefined && hasBegun && nodeStateOf(node).kind === "daemon away";
 }
 
 /** Whether the task's wait is over, and it takes its slot back when its node returns with the data. */
 export function isOriginal(task: Task, node: Node | undefined): boolean {
   const { isGivenUp, isAtHome, isDismissed } = task.orchestration ?? {};
   if (isGivenUp !== true || isAtHome !== true || task.jobIteration !== undefined) return false;
-  return isDismissed !== true && isWanted(task) && isExpected(node) && hasLocalData(task.spec);
-}
-
-/** Users declare a node as gone by draining or removing it. */
-export function isExpected(node: Node | undefined): node is Node {
-  return node !== undefined && !hasLeft(node) && node.spec.availability !== "drain";
+  return (
+    isDismissed !== true && isWanted(task) && !isDrainedOrGone(node) && hasLocalData(task.spec)
+  );
 }

@@ -18,11 +18,11 @@ import {
   type ClusterSpec,
   type Config,
   DEFAULT_CLUSTER_SPEC,
+  type DockerNodeState,
   type Network,
   type Node,
   type NodeAvailability,
   type NodeDescription,
-  type NodeState,
   type PortConfig,
   type Service,
   type ServiceSpec,
@@ -42,7 +42,7 @@ export type NodeInit = Partial<Omit<Node, "id" | "spec" | "description" | "statu
   readonly labels?: Readonly<Record<string, string>>;
   readonly availability?: NodeAvailability;
   readonly role?: Node["spec"]["role"];
-  readonly state?: NodeState;
+  readonly state?: DockerNodeState;
   readonly addr?: string;
   readonly description?: Partial<NodeDescription>;
 };

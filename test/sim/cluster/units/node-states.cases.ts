@@ -1,4 +1,4 @@
-/** Each state of src/shared/mesh/README.md on each kind of node, as the clients of the other nodes experience it. */
+/** Each state of src/shared/cluster/nodes/README.md on each kind of node, as the clients of the other nodes experience it. */
 import assert from "node:assert/strict";
 import { networkNames } from "../../../../src/node/agent/mesh/answered-names.ts";
 import { LABELS } from "../../../../src/shared/cluster/labels/label-table.ts";

@@ -10,6 +10,7 @@ import { scalingLines } from "../../../../manager/causes/services/scale-causes.t
 import { restartsOfTask } from "../../../../manager/orchestrator/slots/restart-counts.ts";
 import type { Snapshot } from "../../../../manager/store/store.ts";
 import { publishedPorts } from "../../../../shared/cluster/networks/predefined-networks.ts";
+import { presenceOf } from "../../../../shared/cluster/nodes/node-state.ts";
 import {
   isJob,
   isTerminal,
@@ -20,7 +21,6 @@ import {
 import { publishAccess } from "../../../../shared/cluster/ports/publish-labels.ts";
 import { httpRoutesOf, routeNames } from "../../../../shared/cluster/routes/http-labels.ts";
 import { stackOf } from "../../../../shared/cluster/services/start-order.ts";
-import { isDownWith } from "../../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { KernelMesh } from "../../../../shared/mesh/kernel-mesh.ts";
 import { keyOfSharer } from "../../../../shared/mesh/mesh.ts";
 import type { Answer, ApiCall } from "../../request/call.ts";
@@ -173,7 +173,8 @@ function serviceOf(service: Service, snapshot: Snapshot, diagnosis: Diagnosis): 
 
 function taskOf(task: Task, snapshot: Snapshot): OverviewTask {
   const { state, timestamp, message, err } = task.status;
-  const isLost = !isTerminal(state) && isDownWith(task, snapshot.get("node", task.nodeID ?? ""));
+  const isLost =
+    !isTerminal(state) && presenceOf(task, snapshot.get("node", task.nodeID ?? "")) !== "present";
   return {
     ID: task.id,
     ServiceID: task.serviceID,
