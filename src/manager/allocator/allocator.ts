@@ -8,7 +8,7 @@ import { inTurns } from "../../base/in-parts.ts";
 import { Reconciler, type Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import { passBudget } from "../../base/time-budget.ts";
-import { isOver } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { hasEnded } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import type { Change, Store, StoreEvent, Transaction } from "../store/store.ts";
 import { ingressWithIPv6 } from "./ingress-ipv6.ts";
 import { type AllocationCursors, planAllocation } from "./plan-allocation.ts";
@@ -119,6 +119,6 @@ export class Allocator implements Startable {
 /** Whether the allocator has to run after a change. An update of a task matters only if the task has ended. */
 function concerns(change: Change): boolean {
   if (change.kind !== "task") return change.kind !== "cluster";
-  if (change.action === "update") return isOver(change.object) && !isOver(change.old);
+  if (change.action === "update") return hasEnded(change.object) && !hasEnded(change.old);
   return true;
 }

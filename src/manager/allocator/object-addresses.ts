@@ -1,7 +1,7 @@
 /** The IPv4 addresses that an object uses. */
 import { isOfIPv6 } from "../../base/net/ip-address.ts";
 import { addressNumber } from "../../shared/cluster/networks/cidr.ts";
-import { isOver } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { hasEnded } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import type { ObjectsByKind } from "../store/store.ts";
 
 export type Addresses = readonly (readonly [networkID: string, address: number])[];
@@ -12,7 +12,7 @@ export const addressesOf: { readonly [K in Holder]: (object: ObjectsByKind[K]) =
   service: ({ endpoint }) =>
     (endpoint?.virtualIPs ?? []).flatMap(({ networkID, addr }) => addressesIn(networkID, [addr])),
   task: (task) =>
-    isOver(task)
+    hasEnded(task)
       ? []
       : task.networksAttachments.flatMap(({ network, addresses }) =>
           addressesIn(network.id, addresses),

@@ -4,7 +4,7 @@ import fc from "fast-check";
 import type { NetworkID } from "../../base/ids.ts";
 import type { DockerNodeState, EndpointSpec, PortConfig } from "../../shared/cluster/objects.ts";
 import { isTaskDirty } from "../../shared/cluster/tasks/task-dirty.ts";
-import { isOver } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { hasEnded } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   makeAttachment,
   makeNetwork,
@@ -383,7 +383,7 @@ test("no address, port or number is allocated twice, or reused at once", async (
           if (action === "task") tx.put("task", newTask(`t${number}`, some(services)?.id ?? ""));
           if (action === "end" && task)
             tx.put("task", { ...task, status: { ...task.status, state: "failed" } });
-          if (action === "reap" && task && isOver(task)) tx.delete("task", task.id);
+          if (action === "reap" && task && hasEnded(task)) tx.delete("task", task.id);
           if (action === "service")
             tx.put(
               "service",
@@ -432,7 +432,7 @@ function assertComplete(snapshot: Snapshot): void {
   }
   for (const task of snapshot.list("task")) {
     if (task.status.state === "new" && snapshot.get("service", task.serviceID)) {
-      assert.ok(task.status.err ?? isOver(task));
+      assert.ok(task.status.err ?? hasEnded(task));
     }
     for (const { network, addresses } of task.networksAttachments) {
       const { config } = snapshot.get("network", network.id)?.ipam ?? TWO_FAMILIES;
@@ -536,7 +536,7 @@ function assertUnique(snapshot: Snapshot): void {
       .map(({ addr }) => addr),
     ...snapshot
       .list("task")
-      .filter((task) => !isOver(task))
+      .filter((task) => !hasEnded(task))
       .flatMap((task) => task.networksAttachments)
       .flatMap((attachment) => attachment.addresses),
     ...snapshot.list("attachment").flatMap(({ addresses }) => addresses),

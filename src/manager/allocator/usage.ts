@@ -13,7 +13,7 @@ import {
   type Service,
   type Task,
 } from "../../shared/cluster/objects.ts";
-import { isOver, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { hasEnded, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import type { Difference } from "../store/persistent-map.ts";
 import { findIngressNetwork } from "../store/queries/finders.ts";
 import type { KeptSnapshot, Kind, ObjectsByKind, Snapshot } from "../store/store.ts";
@@ -167,7 +167,7 @@ export class Usage {
 
   /** Returns whether a task has ended. */
   *#followTasks(now: KeptSnapshot): InParts<boolean> {
-    let hasEnded = false;
+    let hasFreed = false;
     const added: Task[] = [];
     for (const [at, { old, value }] of changesOf("task", now, this.#seen).entries()) {
       if (at % OBJECTS_PER_PART === OBJECTS_PER_PART - 1) yield;
@@ -175,7 +175,7 @@ export class Usage {
         if (old !== undefined) this.#release(old, () => usesOfTask(old));
         if (value !== undefined) this.#record("task", value, () => usesOfTask(value));
       }
-      hasEnded ||= old !== undefined && !isOver(old) && (value === undefined || isOver(value));
+      hasFreed ||= old !== undefined && !hasEnded(old) && (value === undefined || hasEnded(value));
       const id = (value ?? old)?.id ?? "";
       const isNew = value !== undefined && isUnallocated(value);
       if (!isNew || value.status.err !== undefined) this.#backlog.newTasks.delete(id);
@@ -186,7 +186,7 @@ export class Usage {
     for (const { id, status } of added) {
       (status.err === undefined ? this.#backlog.newTasks : this.#backlog.waitingTasks).add(id);
     }
-    return hasEnded;
+    return hasFreed;
   }
 
   *#each<K extends "node" | "attachment">(
@@ -290,7 +290,7 @@ function usesTheSame(a: Task, b: Task): boolean {
   return (
     a.networksAttachments === b.networksAttachments &&
     a.status.portStatus === b.status.portStatus &&
-    isOver(a) === isOver(b) &&
+    hasEnded(a) === hasEnded(b) &&
     isTerminal(a.status.state) === isTerminal(b.status.state)
   );
 }

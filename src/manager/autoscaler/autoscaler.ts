@@ -16,10 +16,9 @@ import {
   scalePolicyOf,
   withReplicas,
 } from "../../shared/cluster/services/scale-labels.ts";
-import { isOver, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { hasEnded, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import type { NodeUsage } from "../../shared/protocol/assignment.ts";
 import { failuresBefore } from "../orchestrator/slots/restart-counts.ts";
-import { isRunning } from "../orchestrator/slots/slots.ts";
 import type { Snapshot, Store } from "../store/store.ts";
 import { type Decision, decide, pauseOf, QUIET_SURVEYS, SURVEY_MS } from "./decide.ts";
 import { roomIn, type TakeRoom } from "./room.ts";
@@ -97,7 +96,7 @@ export class Autoscaler implements Startable {
   #measure(snapshot: Snapshot, usage: ReadonlyMap<string, NodeUsage>, nowMs: number): void {
     for (const [id, load] of this.#tasks) {
       const task = snapshot.get("task", id);
-      if (task !== undefined && !isOver(task)) this.#tasks.set(id, { ...load, cores: undefined });
+      if (task !== undefined && !hasEnded(task)) this.#tasks.set(id, { ...load, cores: undefined });
       else this.#tasks.delete(id);
     }
     for (const [nodeID, report] of usage) {
@@ -119,7 +118,7 @@ export class Autoscaler implements Startable {
     const { id, spec } = service;
     const [policy, replicas] = [scalePolicyOf(spec), replicasOf(spec)];
     const wanted = snapshot.tasksOfService(id).filter(isWanted);
-    const running = wanted.filter(isRunning);
+    const running = wanted.filter(({ status }) => status.state === "running");
     const failing = wanted.filter((each) => failuresBefore(each, this.#components.clock.now()) > 0);
     const task = running[0] ?? failing[0];
     if (policy === undefined || task === undefined || pauseOf(service) !== undefined) {

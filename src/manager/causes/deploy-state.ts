@@ -5,10 +5,10 @@ import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
 import { isUnderWay, isUnfinished, type Service, type Task } from "../../shared/cluster/objects.ts";
 import { canaryWaitOf } from "../../shared/cluster/services/canary.ts";
 import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
-import { isOpen } from "../orchestrator/placement/global.ts";
+import { takesGlobalTask } from "../orchestrator/placement/global.ts";
 import { isDirty, isHeldPrepared, type ServiceOnNodes } from "../orchestrator/service-context.ts";
 import { hasFailed, restartsOfTask } from "../orchestrator/slots/restart-counts.ts";
-import { isSettled } from "../orchestrator/slots/restart-policy.ts";
+import { isEndedByPolicy } from "../orchestrator/slots/restart-policy.ts";
 import { isCanary } from "../orchestrator/slots/slots.ts";
 import { monitorMsOf } from "../orchestrator/updates/proof.ts";
 import { isOutdated } from "../orchestrator/updates/turns.ts";
@@ -63,7 +63,7 @@ function stateOfTasks(subject: Subject): DeployState {
   // An update has no status until the orchestrator has begun it.
   if (condition === "updating" || slots.some((slot) => isOutdated(context, slot))) return "pending";
   if (hasSurplus(subject)) return "pending";
-  if (slots.some((slot) => isSettled(slot, service) && hasFailed(slot.tasks.at(-1) as Task)))
+  if (slots.some((slot) => isEndedByPolicy(slot, service) && hasFailed(slot.tasks.at(-1) as Task)))
     return "failed";
   const isMonitored = service.updateStatus !== undefined || running.every(isProven);
   return doneIf(condition !== "starting" && !hasVacancy(subject) && isMonitored);
@@ -83,7 +83,9 @@ function hasVacancy(subject: Subject): boolean {
   if (!isGlobal(subject.service)) return false;
   const context = contextOf(subject);
   const taken = new Set(subject.slots.map(({ tasks }) => tasks[0]?.nodeID));
-  return subject.snapshot.list("node").some((node) => isOpen(context, node) && !taken.has(node.id));
+  return subject.snapshot
+    .list("node")
+    .some((node) => takesGlobalTask(context, node) && !taken.has(node.id));
 }
 
 /** Whether tasks still have to stop. */

@@ -4,7 +4,7 @@ import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { isJob, isTerminal, isUnderWay, type Task } from "../../shared/cluster/objects.ts";
 import { isBetweenRuns } from "../orchestrator/jobs/scheduled-runs.ts";
 import { hasFailed, isPeriodic } from "../orchestrator/slots/restart-counts.ts";
-import { isSettled, shouldRestart } from "../orchestrator/slots/restart-policy.ts";
+import { isEndedByPolicy, shouldRestart } from "../orchestrator/slots/restart-policy.ts";
 import { isCanary, type Slot } from "../orchestrator/slots/slots.ts";
 import type { Condition, Severity } from "./cause.ts";
 import { runsText } from "./services/schedule-causes.ts";
@@ -58,7 +58,7 @@ function withRuns(subject: Subject, progress: Progress): Progress {
 
 function jobProgress({ service, slots, running }: Subject): Progress {
   const completed = slots.filter(isComplete).length;
-  const failed = slots.filter((slot) => !isComplete(slot) && isSettled(slot, service)).length;
+  const failed = slots.filter((slot) => !isComplete(slot) && isEndedByPolicy(slot, service)).length;
   const total = service.spec.mode.replicatedJob?.totalCompletions ?? slots.length;
   const isDone = completed + failed >= total;
   return {
@@ -69,7 +69,7 @@ function jobProgress({ service, slots, running }: Subject): Progress {
 }
 
 function serviceProgress({ service, slots, running }: Subject): Progress {
-  const present = slots.filter((slot) => slot.wanted.length > 0 || isSettled(slot, service));
+  const present = slots.filter((slot) => slot.wanted.length > 0 || isEndedByPolicy(slot, service));
   const total = service.spec.mode.replicated?.replicas ?? present.length;
   // During an update a slot may have two running tasks.
   const stable = running.filter((task) => !isCanary(task));

@@ -2,8 +2,8 @@
 
 import { onceForEach } from "../../base/data/memo.ts";
 import { shortList } from "../../base/text/short-list.ts";
-import { isTerminal, type Service, type Task } from "../../shared/cluster/objects.ts";
-import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import type { Service, Task } from "../../shared/cluster/objects.ts";
+import { isInPhase } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { hasFailed } from "../orchestrator/slots/restart-counts.ts";
 import type { Snapshot } from "../store/store.ts";
 import type { Cause } from "./cause.ts";
@@ -47,7 +47,7 @@ export function taskErrors(snapshot: Snapshot, nowMs: number): (task: Task) => s
 /** A cause about published ports concerns all tasks, unless it names some. Ended tasks have their own failure. */
 function isShownAt(task: Task, cause: Cause, isNamed: boolean): boolean {
   if (cause.kind === "node-down") return isNamed;
-  if (!isWanted(task) || isTerminal(task.status.state)) return false;
+  if (!isInPhase(task, "pending", "starting", "running")) return false;
   // Many programs fail once. Clients that wait for a service take any error for bad news.
   if (cause.kind === "crash" && cause.severity === "warning") return false;
   if (cause.kind === "unplannable") return true;

@@ -8,7 +8,7 @@ import type { Clock } from "../../base/clock.ts";
 import type { TaskID } from "../../base/ids.ts";
 import { Reconciler } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
-import { isOver } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { hasEnded } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { batchesOf } from "../store/batches.ts";
 import type { Store, Transaction } from "../store/store.ts";
 
@@ -57,6 +57,6 @@ export function recordReleases(tx: Transaction, taskIDs: readonly TaskID[]): voi
   for (const taskID of taskIDs) {
     const task = tx.get("task", taskID);
     // The restart policy takes the last write of an ended task for the time of its end.
-    if (task !== undefined && !isOver(task)) tx.put("task", { ...task, isReleased: true });
+    if (task !== undefined && !hasEnded(task)) tx.put("task", { ...task, isReleased: true });
   }
 }

@@ -1,13 +1,8 @@
 /** Orders the nodes that have a task's local volumes. Only `placeOf` uses it. Pure. */
 import { onceForEach } from "../../base/data/memo.ts";
-import {
-  isTaskStateAtLeast,
-  type Node,
-  type Service,
-  type Task,
-} from "../../shared/cluster/objects.ts";
+import type { Node, Service, Task } from "../../shared/cluster/objects.ts";
 import { isWritable } from "../../shared/cluster/tasks/failover.ts";
-import { isOver, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { isInPhase } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   followedVolumesOf,
   hasVolume,
@@ -163,8 +158,7 @@ const usersAmong = onceForEach((tasks: readonly Task[]) => {
   const users = new Map<string, Task[]>();
   for (const task of tasks) {
     for (const { name } of followedVolumesOf(task)) {
-      if (!isWanted(task) || isOver(task) || !isTaskStateAtLeast(task.status.state, "assigned"))
-        continue;
+      if (!isInPhase(task, "starting", "running")) continue;
       const known = users.get(name);
       if (known === undefined) users.set(name, [task]);
       else known.push(task);

@@ -2,7 +2,7 @@
 import { onceForEach } from "../../base/data/memo.ts";
 import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
 import type { Task, VolumePlace } from "../../shared/cluster/objects.ts";
-import { isOver } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { hasEnded } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { hasVolume } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store/store.ts";
 import { claimKeyOf, claimsMadeBy, leftCopiesOf, type PlacedClaim } from "./volume-claims.ts";
@@ -45,7 +45,7 @@ export function dataElsewhere(
   if (others.some(isHere)) return [];
   const wasHere = ({ claim }: PlacedClaim) =>
     claim.left?.some(({ nodeID }) => nodeID === task.nodeID);
-  if (isOver(task) && others.some(wasHere)) return [];
+  if (hasEnded(task) && others.some(wasHere)) return [];
   // A constraint shows that the user means another volume of the same name.
   const isAllowed = ({ nodeID }: VolumePlace) => {
     const node = snapshot.get("node", nodeID);

@@ -2,7 +2,7 @@
 import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
 import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
 import type { Node, Task, VolumePlace } from "../../shared/cluster/objects.ts";
-import { isOver } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { hasEnded } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { hasVolume } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { VolumeWriter } from "../../shared/cluster/volumes/volume-writers.ts";
 import type { Snapshot, Transaction } from "../store/store.ts";
@@ -88,7 +88,7 @@ function followWriter(
     .tasksOfService(serviceOf(tx, claim)?.id ?? "")
     .filter((task) => claimsMadeBy(task).some((made) => claimKeyOf(made) === claimKeyOf(claim)))
     .filter(({ nodeID }) => nodeID !== undefined && nodeID !== node.id);
-  for (const task of tasks.filter((each) => !isOver(each))) dismiss(tx, task);
+  for (const task of tasks.filter((each) => !hasEnded(each))) dismiss(tx, task);
   liftMark(tx, claim.volume, node);
   const hasWrittenSince = ({ nodeID, madeAt = 0, status }: Task) =>
     nodeID === place.nodeID &&

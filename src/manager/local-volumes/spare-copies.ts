@@ -2,13 +2,8 @@
 import { onceForEach } from "../../base/data/memo.ts";
 import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
 import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
-import {
-  isTaskStateAtLeast,
-  type Node,
-  type SpareCopy,
-  type Task,
-} from "../../shared/cluster/objects.ts";
-import { isOver, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import type { Node, SpareCopy, Task } from "../../shared/cluster/objects.ts";
+import { isInPhase, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   followedVolumesOf,
   hasVolume,
@@ -47,7 +42,7 @@ const mountsAmong = onceForEach((tasks: readonly Task[]) => {
 });
 
 function isUser(task: Task): boolean {
-  const isPlaced = isTaskStateAtLeast(task.status.state, "assigned") && !isOver(task);
+  const isPlaced = isInPhase(task, "starting", "running", "stopping");
   return isPlaced && isWanted(task) && task.orchestration?.isDismissed !== true;
 }
 

@@ -6,7 +6,7 @@ import { isDrainedOrGone, nodeStateOf } from "../../shared/cluster/nodes/node-st
 import type { Node, Task, VolumeMove } from "../../shared/cluster/objects.ts";
 import { dataWaitOf, failoverMsOf } from "../../shared/cluster/tasks/failover.ts";
 import { stopMsMaxOf } from "../../shared/cluster/tasks/stop-times.ts";
-import { isOver, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { phaseOf } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { followedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store/store.ts";
 import { type Copy, copiesOf } from "./copies.ts";
@@ -92,7 +92,7 @@ function waitMsOf(snapshot: Snapshot, task: Task, { nodes, hasData }: Rank): num
   const stopMs = expected
     .filter((node) => nodeStateOf(node).kind === "ready" && node.spec.availability === "active")
     .flatMap(({ id }) => snapshot.tasksOfNode(id))
-    .filter((other) => !isWanted(other) && !isOver(other))
+    .filter((other) => phaseOf(other) === "stopping")
     .reduce((longest, other) => Math.max(longest, stopMsMaxOf(other)), 0);
   // The orchestrator has waited before it moved the slot.
   if (task.orchestration?.origin === "move" && failoverMsOf(task) > 0) return stopMs;

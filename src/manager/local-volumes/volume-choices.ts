@@ -9,7 +9,7 @@ import {
   type Task,
   type VolumePlace,
 } from "../../shared/cluster/objects.ts";
-import { isOver, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { isInPhase, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   followedVolumesOf,
   hasVolume,
@@ -167,8 +167,7 @@ export function forgetCopies(tx: Transaction, volume: string, nodeIDs: ReadonlyS
 export function isCopyInUse(snapshot: Snapshot, volume: string, nodeID: string): boolean {
   const node = snapshot.get("node", nodeID);
   if (node?.status.state !== "ready" || hasVolume(node, volume) === false) return false;
-  const isPlaced = (task: Task) =>
-    isTaskStateAtLeast(task.status.state, "assigned") && !isOver(task);
+  const isPlaced = (task: Task) => isInPhase(task, "starting", "running", "stopping");
   return snapshot
     .tasksOfNode(nodeID)
     .some((task) => isPlaced(task) && mountedVolumesOf(task).includes(volume));
@@ -199,7 +198,7 @@ export function forgetLeftCopies(
 }
 
 function isUser(task: Task, volume: string): boolean {
-  const isPlaced = task.nodeID !== undefined && isWanted(task) && !isOver(task);
+  const isPlaced = task.nodeID !== undefined && isInPhase(task, "pending", "starting", "running");
   return isPlaced && task.jobIteration === undefined && follows(task, volume);
 }
 

@@ -9,11 +9,11 @@ import {
   type Volume,
 } from "../../shared/cluster/objects.ts";
 import { sameValue } from "../../shared/cluster/same-value.ts";
-import { isOver } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { hasEnded, isPrepared } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { begunMove } from "../store/queries/rebalancing.ts";
 import type { Change, Snapshot } from "../store/store.ts";
-import { isPrepared, isRefused } from "./placement/drain-handover.ts";
 import { isStoppingWriter, mayAwaitWriter } from "./placement/volume-guard.ts";
+import { isRefused } from "./updates/missing-room.ts";
 
 /** The services to plan again after a change. */
 export function servicesConcernedBy(change: Change, snapshot: Snapshot): readonly string[] {
@@ -21,7 +21,7 @@ export function servicesConcernedBy(change: Change, snapshot: Snapshot): readonl
     case "service":
       return [change.object.id];
     case "task":
-      return change.action === "update" && !hasMoved(change.object, change.old)
+      return change.action === "update" && !changesPlan(change.object, change.old)
         ? []
         : [change.object.serviceID, ...releasedBy(change, snapshot)];
     case "node": {
@@ -55,7 +55,7 @@ export function servicesConcernedBy(change: Change, snapshot: Snapshot): readonl
 
 /** The services that may have waited for the task to stop writing. */
 function releasedBy(change: Change & { kind: "task" }, snapshot: Snapshot): readonly string[] {
-  if (change.action !== "update" || !isOver(change.object) || !isStoppingWriter(change.old))
+  if (change.action !== "update" || !hasEnded(change.object) || !isStoppingWriter(change.old))
     return [];
   return awaitingWriters(snapshot.list("task"));
 }
@@ -79,7 +79,7 @@ function isOnEveryNode({ global, globalJob }: ServiceMode): boolean {
  * Whether the change matters to the orchestrator. Other components handle the steps before a task runs, except where
  * its predecessor waits for it.
  */
-export function hasMoved(task: Task, old: Task): boolean {
+export function changesPlan(task: Task, old: Task): boolean {
   if (task.desiredState !== old.desiredState) return true;
   if (task.orchestration?.isDismissed !== old.orchestration?.isDismissed) return true;
   if (isRefused(task) !== isRefused(old) || isPrepared(task) !== isPrepared(old)) return true;

@@ -47,3 +47,49 @@ export class Delays {
     this.#known.delete(id);
   }
 }
+
+/** The time of planning, and the earliest time at which the plan can change without an event. */
+export class Deadlines {
+  readonly nowMs: number;
+  readonly now: string;
+  readonly #moment: Moment;
+  readonly #delays: Delays;
+  #nextMs: number | undefined;
+
+  constructor(moment: Moment, delays: Delays) {
+    this.nowMs = moment.nowMs;
+    this.now = new Date(moment.nowMs).toISOString();
+    this.#moment = moment;
+    this.#delays = delays;
+  }
+
+  /** When to plan again, by the monotonic clock. Undefined if only an event can change the plan. */
+  get nextMs(): number | undefined {
+    return this.#nextMs;
+  }
+
+  /** Whether this much time has passed since a time of the object. If not, the service is planned again then. */
+  reached(id: string, timeMs: number, delayMs: number): boolean {
+    return this.#isPast(this.#delays.since(id, timeMs, this.#moment) + delayMs);
+  }
+
+  /** The same for the time that the node has been in its present state. */
+  hasLasted(nodeID: string, delayMs: number): boolean {
+    return delayMs === 0 || this.#isPast(this.#delays.stateSince(nodeID, this.#moment) + delayMs);
+  }
+
+  /** The same for the time since the orchestrator's last failed write. */
+  hasBeenWritable(delayMs: number): boolean {
+    return this.#isPast(this.#delays.writableSince + delayMs);
+  }
+
+  planAgainIn(delayMs: number): void {
+    this.#isPast(this.#moment.monotonicMs + delayMs);
+  }
+
+  #isPast(atMs: number): boolean {
+    if (atMs <= this.#moment.monotonicMs) return true;
+    if (Number.isFinite(atMs)) this.#nextMs = Math.min(this.#nextMs ?? atMs, atMs);
+    return false;
+  }
+}

@@ -11,11 +11,11 @@ import { defined } from "../../base/data/defined.ts";
 import { inTurns } from "../../base/in-parts.ts";
 import { CHANGES_PER_PASS } from "../../base/time-budget.ts";
 import type { Node, Service, Task } from "../../shared/cluster/objects.ts";
-import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { isHealthy, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import type { KeptSnapshot, Snapshot, Store, Transaction } from "../store/store.ts";
-import { hasMoved, isSameToTasks } from "./concerns.ts";
+import { changesPlan, isSameToTasks } from "./concerns.ts";
 import { inWholeSlots, type PlanServiceInit, planSteps, type ServicePlan } from "./plan-service.ts";
-import { isWell, slotKeyOf } from "./slots/slots.ts";
+import { slotKeyOf } from "./slots/slots.ts";
 
 export interface LargePlanInit extends Pick<PlanServiceInit, "serviceID" | "moment" | "delays"> {
   readonly store: Store;
@@ -67,7 +67,7 @@ class PartWriter {
    * Slots that have changed since the snapshot in a way that matters to the orchestrator. This includes tasks that a
    * previous leader created after the snapshot.
    */
-  readonly #moved = new Set<string>();
+  readonly #changed = new Set<string>();
   /** Slots whose task was well at the snapshot, and has failed by itself. */
   readonly #failed = new Set<string>();
   #seen: KeptSnapshot;
@@ -88,17 +88,17 @@ class PartWriter {
     if (!nodes.every(isSameNode) || !this.#writeService(tx)) return false;
     this.#followSlots(tx);
     const spared = this.#sparedIn(part);
-    const mustWait = (task: Task) =>
-      this.#moved.has(slotKeyOf(task)) || spared.has(slotKeyOf(task));
+    const isPostponed = (task: Task) =>
+      this.#changed.has(slotKeyOf(task)) || spared.has(slotKeyOf(task));
     for (const task of part) {
-      if (mustWait(task)) continue;
+      if (isPostponed(task)) continue;
       const known = this.#snapshot.get("task", task.id);
       const current = tx.get("task", task.id);
       if (known === undefined || current === known) tx.put("task", task);
       // A task that is deleted stays so.
       else if (current !== undefined) tx.put("task", withPlan(current, task));
     }
-    return !part.some(mustWait);
+    return !part.some(isPostponed);
   }
 
   /**
@@ -109,7 +109,7 @@ class PartWriter {
     if (this.#failed.size === 0) return this.#failed;
     const surplus = part.filter(({ id, desiredState }) => {
       const known = this.#snapshot.get("task", id);
-      return desiredState === "remove" && known !== undefined && isWell(known);
+      return desiredState === "remove" && known !== undefined && isHealthy(known);
     });
     return new Set([...new Set(surplus.map(slotKeyOf))].slice(0, this.#failed.size));
   }
@@ -135,8 +135,8 @@ class PartWriter {
     for (const { old, value } of tx.changesSince("task", this.#seen)) {
       if (value === undefined || value.serviceID !== this.#serviceID) continue;
       const isOwn = this.#planned.has(value.id);
-      if (old === undefined ? !isOwn : hasMoved(value, old)) this.#moved.add(slotKeyOf(value));
-      const hasFailed = old !== undefined && isWell(old) && !isWell(value) && isWanted(value);
+      if (old === undefined ? !isOwn : changesPlan(value, old)) this.#changed.add(slotKeyOf(value));
+      const hasFailed = old !== undefined && isHealthy(old) && !isHealthy(value) && isWanted(value);
       if (hasFailed) this.#failed.add(slotKeyOf(value));
     }
     this.#seen = tx.kept();

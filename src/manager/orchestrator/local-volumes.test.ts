@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Mount, ServiceSpec, Task } from "../../shared/cluster/objects.ts";
-import { isOver } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { hasEnded } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import type { SimulatedCluster } from "./testing/simulated-cluster.ts";
 import {
   claims,
@@ -282,7 +282,7 @@ const statesOf = (cluster: SimulatedCluster) =>
   cluster.store
     .view()
     .list("task")
-    .filter((task: Task) => task.serviceID !== "load" && !isOver(task))
+    .filter((task: Task) => task.serviceID !== "load" && !hasEnded(task))
     .map(({ status }) => status.state)
     .sort();
 

@@ -10,7 +10,7 @@ import { weightOf } from "../store/batches.ts";
 import { findCluster } from "../store/queries/finders.ts";
 import { begunMove } from "../store/queries/rebalancing.ts";
 import type { Snapshot } from "../store/store.ts";
-import { Delays, type Moment } from "./delays.ts";
+import { Deadlines, Delays, type Moment } from "./delays.ts";
 import { jobStep } from "./jobs/jobs.ts";
 import { successStep } from "./jobs/run-success.ts";
 import { scheduleStep } from "./jobs/scheduled-runs.ts";
@@ -21,7 +21,6 @@ import { atEarlierHomes, replicatedRules, slotsOfReplicas } from "./placement/re
 import { type Trials, trialStep } from "./placement/trial.ts";
 import { guardStep } from "./placement/volume-guard.ts";
 import {
-  Deadlines,
   NEW_TASKS_MAX,
   type PlacementRules,
   type Planned,
@@ -33,7 +32,7 @@ import { planSlots } from "./slots/plan-slots.ts";
 import { limitsOf } from "./slots/service-limits.ts";
 import { isCanary, isStored, slotKeyOf, slotsOf } from "./slots/slots.ts";
 import { withNotes } from "./slots/task-notes.ts";
-import { deferStep, discardStep, mustWait } from "./start-order/deferral.ts";
+import { awaitsDependencies, deferStep, discardStep } from "./start-order/deferral.ts";
 import { canaryStep, releaseStep } from "./updates/canary-step.ts";
 import { stableService } from "./updates/next-version.ts";
 import { inOrderOfTurns, postponesVacancies } from "./updates/pace.ts";
@@ -76,7 +75,7 @@ export function* planSteps(snapshot: Snapshot, init: PlanServiceInit): InParts<S
     tasksOfNode: (nodeID) => snapshot.tasksOfNode(nodeID),
     deadlines,
     nextRevision: init.nextRevision,
-    mustWait: mustWait(snapshot, service, deadlines),
+    awaitsDependencies: awaitsDependencies(snapshot, service, deadlines),
   };
   const plan = isJob(service.spec)
     ? yield* planJob(context, before)

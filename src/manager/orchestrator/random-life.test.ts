@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import type { ServiceSpec } from "../../shared/cluster/objects.ts";
-import { isOver } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { hasEnded } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { makeNode, makePort } from "../../shared/cluster/testing/factories.ts";
 import { SimulatedCluster } from "./testing/simulated-cluster.ts";
 
@@ -248,7 +248,7 @@ function assertHealthy(cluster: SimulatedCluster): void {
     const running = cluster.running(service.id);
     assert.equal(running.length, service.spec.mode.replicated?.replicas ?? nodes, text);
     assert.equal(
-      snapshot.tasksOfService(service.id).filter((task) => !isOver(task)).length,
+      snapshot.tasksOfService(service.id).filter((task) => !hasEnded(task)).length,
       running.length,
       text,
     );

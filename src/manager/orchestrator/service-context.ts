@@ -5,7 +5,7 @@ import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import type { Node, Service, Task } from "../../shared/cluster/objects.ts";
 import { isTaskDirty } from "../../shared/cluster/tasks/task-dirty.ts";
 import type { Snapshot } from "../store/store.ts";
-import type { Delays, Moment } from "./delays.ts";
+import type { Deadlines } from "./delays.ts";
 
 /** New tasks of one service in one plan. Their creation triggers the next plan, which continues. */
 export const NEW_TASKS_MAX = 5_000;
@@ -23,7 +23,7 @@ export interface ServiceContext {
   /** The store's revision in which the plan will be written. */
   readonly nextRevision: number;
   /** New tasks and the update wait for the services in `weft.after`. */
-  readonly mustWait: boolean;
+  readonly awaitsDependencies: boolean;
 }
 
 /** The part of the context that readers outside a plan have too. */
@@ -48,52 +48,6 @@ export interface PlacementRules {
   readonly mustLeave: (task: Task) => boolean;
   /** Whether another task may take its slot. */
   readonly mayReplace: (task: Task) => boolean;
-}
-
-/** The time of planning, and the earliest time at which the plan can change without an event. */
-export class Deadlines {
-  readonly nowMs: number;
-  readonly now: string;
-  readonly #moment: Moment;
-  readonly #delays: Delays;
-  #nextMs: number | undefined;
-
-  constructor(moment: Moment, delays: Delays) {
-    this.nowMs = moment.nowMs;
-    this.now = new Date(moment.nowMs).toISOString();
-    this.#moment = moment;
-    this.#delays = delays;
-  }
-
-  /** When to plan again, by the monotonic clock. Undefined if only an event can change the plan. */
-  get nextMs(): number | undefined {
-    return this.#nextMs;
-  }
-
-  /** Whether this much time has passed since a time of the object. If not, the service is planned again then. */
-  reached(id: string, timeMs: number, delayMs: number): boolean {
-    return this.#isPast(this.#delays.since(id, timeMs, this.#moment) + delayMs);
-  }
-
-  /** The same for the time that the node has been in its present state. */
-  hasLasted(nodeID: string, delayMs: number): boolean {
-    return delayMs === 0 || this.#isPast(this.#delays.stateSince(nodeID, this.#moment) + delayMs);
-  }
-
-  /** The same for the time since the orchestrator's last failed write. */
-  hasBeenWritable(delayMs: number): boolean {
-    return this.#isPast(this.#delays.writableSince + delayMs);
-  }
-
-  planAgainIn(delayMs: number): void {
-    this.#isPast(this.#moment.monotonicMs + delayMs);
-  }
-
-  #isPast(atMs: number): boolean {
-    if (atMs <= this.#moment.monotonicMs) return true;
-    if (Number.isFinite(atMs)) this.#nextMs = Math.min(this.#nextMs ?? atMs, atMs);
-    return false;
-  }
 }
 
 /** The slot of a replica, or the node of a global task. */

@@ -11,11 +11,13 @@ import {
   type Task,
 } from "../../shared/cluster/objects.ts";
 import { isTaskDirty } from "../../shared/cluster/tasks/task-dirty.ts";
-import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { isServing, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { failureOf } from "../causes/tasks/task-failure.ts";
 import { nodeName } from "../causes/words.ts";
-import { isHopeless, PULL_MS_MAX } from "../orchestrator/placement/drain-handover.ts";
-import { hasStopped, isOnTrial, isRunning, isServing } from "../orchestrator/slots/slots.ts";
+import { PULL_MS_MAX } from "../orchestrator/placement/drain-handover.ts";
+import { isOnTrial } from "../orchestrator/slots/slots.ts";
+import { blocksSuccessor } from "../orchestrator/slots/starts.ts";
+import { isRefusalFinal } from "../orchestrator/updates/missing-room.ts";
 import { unavailability } from "../scheduler/filters.ts";
 import { nodeInfosOf } from "../scheduler/plan-schedule.ts";
 import type { Snapshot } from "../store/store.ts";
@@ -45,8 +47,9 @@ export function nextStep(snapshot: Snapshot, rebalancing: Rebalancing, waitedMs:
   const nodes = new Map(snapshot.list("node").map((node) => [node.id as string, node]));
   if (successor !== undefined && !isOnTrial(successor) && isWanted(successor)) {
     // The orchestrator has given it the slot. The next move may need the old task's resources.
-    const isGone = old === undefined || hasStopped(old, nodes) || rebalancing.isStopped === true;
-    if (isRunning(successor)) return isGone ? { kind: "moved" } : { kind: "wait" };
+    const isGone =
+      old === undefined || !blocksSuccessor(old, nodes) || rebalancing.isStopped === true;
+    if (successor.status.state === "running") return isGone ? { kind: "moved" } : { kind: "wait" };
     return CHANGED;
   }
   const obstacle = obstacleOf(snapshot, rebalancing, move);
@@ -58,7 +61,7 @@ export function nextStep(snapshot: Snapshot, rebalancing: Rebalancing, waitedMs:
   if (isDirty(old) || (successor !== undefined && isDirty(successor))) return CHANGED;
   if (successor === undefined && !isServing(old, nodes)) return changeOf(snapshot, move);
   if (successor !== undefined && !isWanted(successor)) return CHANGED;
-  if (successor !== undefined && isHopeless({ nodes }, successor)) {
+  if (successor !== undefined && isRefusalFinal({ nodes }, successor)) {
     return failed(successor.status.err ?? "the new task has no address");
   }
   return trialResult(successor, waitedMs);

@@ -1,6 +1,6 @@
 /**
  * The rebalancer's loop. It begins the moves of the cluster's rebalancing one at a time, and records their results. It
- * writes no task: the orchestrator carries each move out (`orchestrator/trial.ts`).
+ * writes no task: the orchestrator carries each move out (`orchestrator/placement/trial.ts`).
  */
 import type { Clock, Timer } from "../../base/clock.ts";
 import { messageOf } from "../../base/errors.ts";

@@ -8,9 +8,8 @@ import { isOneShot } from "../../shared/cluster/services/one-shot.ts";
 import { containerOptionsOf } from "../../shared/cluster/tasks/container-labels.ts";
 import { keepsData } from "../../shared/cluster/tasks/failover.ts";
 import { isTaskDirty } from "../../shared/cluster/tasks/task-dirty.ts";
-import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { isHealthy, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { followsVolumes, isLocalVolume } from "../../shared/cluster/volumes/local-volumes.ts";
-import { isWell } from "../orchestrator/slots/slots.ts";
 import { unavailability } from "../scheduler/filters.ts";
 import type { Snapshot } from "../store/store.ts";
 
@@ -58,6 +57,6 @@ export function movableTaskOf(
   const [task, other] = slot.filter(isWanted);
   const node = snapshot.get("node", task?.nodeID ?? "");
   if (task === undefined || other !== undefined || node === undefined) return undefined;
-  const isFit = isWell(task) && unavailability(node) === undefined;
+  const isFit = isHealthy(task) && unavailability(node) === undefined;
   return isFit && !isTaskDirty(service, task, node) ? task : undefined;
 }

@@ -2,15 +2,14 @@
 import { onceForEach } from "../../base/data/memo.ts";
 import { isOnHostNetwork } from "../../shared/cluster/networks/predefined-networks.ts";
 import { claimResources } from "../../shared/cluster/nodes/generic-resources.ts";
-import {
-  type GenericResource,
-  isTaskStateAtLeast,
-  type Node,
-  type PortConfig,
-  type Resources,
-  type Task,
+import type {
+  GenericResource,
+  Node,
+  PortConfig,
+  Resources,
+  Task,
 } from "../../shared/cluster/objects.ts";
-import { isOver, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { isInPhase, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 
 /** The resources that a node's tasks use. */
 interface OwnUsage {
@@ -132,7 +131,7 @@ function copyOf({ hostPorts, byService, ...rest }: Usage): OwnUsage {
 
 /** A stopping task uses its resources until it has stopped. */
 function addTask(usage: OwnUsage, task: Task): void {
-  if (isOver(task) || !isTaskStateAtLeast(task.status.state, "assigned")) return;
+  if (!isInPhase(task, "starting", "running", "stopping")) return;
   const { nanoCPUs = 0, memoryBytes = 0 } = reservationsOf(task);
   usage.cpus += nanoCPUs;
   usage.memory += memoryBytes;
@@ -146,7 +145,7 @@ function addTask(usage: OwnUsage, task: Task): void {
 
 /** Whether the task has its room on a node, and is meant to keep it. */
 export function holdsRoom(task: Task): boolean {
-  return isWanted(task) && !isOver(task) && isTaskStateAtLeast(task.status.state, "assigned");
+  return isInPhase(task, "starting", "running");
 }
 
 /** Names a slot among those of all services. */

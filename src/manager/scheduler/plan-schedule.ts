@@ -7,7 +7,11 @@ import { OBJECTS_PER_PASS_MIN } from "../../base/time-budget.ts";
 import type { Node, Task } from "../../shared/cluster/objects.ts";
 import { sameValue } from "../../shared/cluster/same-value.ts";
 import { isStopFirst } from "../../shared/cluster/services/update-config.ts";
-import { isDeferred, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import {
+  isDeferred,
+  isWanted,
+  replacesServingTask,
+} from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { followedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
 import { withRequiredVolumes } from "../local-volumes/closed-copies.ts";
 import { NewUsers } from "../local-volumes/copy-ranking.ts";
@@ -52,12 +56,10 @@ export interface ScheduleInit {
  * predecessors. Then come the longest waiting ones. A service's tasks are adjacent.
  */
 export function inOrder(pending: readonly Task[]): readonly Task[] {
-  const inheritsRoom = ({ orchestration }: Task) =>
-    orchestration?.origin === "update" && orchestration.isExcused !== true;
   return pending.toSorted(
     (a, b) =>
       Number(a.nodeID === undefined) - Number(b.nodeID === undefined) ||
-      Number(inheritsRoom(b)) - Number(inheritsRoom(a)) ||
+      Number(replacesServingTask(b)) - Number(replacesServingTask(a)) ||
       compare(a.createdAt, b.createdAt) ||
       compare(a.serviceID, b.serviceID) ||
       (a.slot ?? 0) - (b.slot ?? 0),

@@ -7,7 +7,7 @@ import type { Logger } from "../../base/logger.ts";
 import { passBudget } from "../../base/time-budget.ts";
 import type { Task } from "../../shared/cluster/objects.ts";
 import { sameValue } from "../../shared/cluster/same-value.ts";
-import { isOver } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { hasEnded } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { batchesOf } from "../store/batches.ts";
 import type { Change, Store, StoreEvent } from "../store/store.ts";
 import { HomeWaits } from "./home-waits.ts";
@@ -151,5 +151,5 @@ function concerns(change: Change): boolean {
   const { object, old } = change;
   if (object.status.state === "pending")
     return !isPending(old) || !sameValue(object.serviceAnnotations, old.serviceAnnotations);
-  return isOver(object) && !isOver(old);
+  return hasEnded(object) && !hasEnded(old);
 }

@@ -12,7 +12,7 @@ import type {
 } from "../../shared/cluster/objects.ts";
 import { isSamePlugin } from "../../shared/cluster/plugin-names.ts";
 import { awaitsNode } from "../../shared/cluster/tasks/failover.ts";
-import { isOver, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { hasEnded, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   allowsUse,
   type VolumeUse,
@@ -123,7 +123,7 @@ export class VolumeUses {
   /** A dead node's tasks release their volumes after their failover wait, so that other tasks can replace them. */
   #counts(task: Task): boolean {
     const node = this.#snapshot.get("node", task.nodeID ?? "");
-    if (isOver(task) || node === undefined) return false;
+    if (hasEnded(task) || node === undefined) return false;
     return presenceOf(task, node) === "present" || (isWanted(task) && awaitsNode(task, node));
   }
 }

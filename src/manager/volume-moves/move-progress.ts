@@ -1,7 +1,7 @@
 /** What a move needs before its next phase. Pure. */
 
 import { type VolumeMove } from "../../shared/cluster/objects.ts";
-import { isOver, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { isInPhase, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { hasVolume } from "../../shared/cluster/volumes/local-volumes.ts";
 import { slotName } from "../causes/words.ts";
 import type { Snapshot } from "../store/store.ts";
@@ -16,7 +16,9 @@ export function failureOf(snapshot: Snapshot, move: VolumeMove): string | undefi
   for (const id of neededServices(move)) {
     if (snapshot.get("service", id) === undefined)
       return "a temporary service of the move was removed";
-    const ended = snapshot.tasksOfService(id).find((task) => isOver(task) || !isWanted(task));
+    const ended = snapshot
+      .tasksOfService(id)
+      .find((task) => !isInPhase(task, "pending", "starting", "running"));
     if (ended === undefined) continue;
     const { name } = id === move.parts.sender ? move.from : move.to;
     return `a temporary task has ended on ${name}: ${ended.status.err ?? ended.status.message}`;

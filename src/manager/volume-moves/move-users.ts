@@ -6,7 +6,7 @@ import {
   type Service,
   type Task,
 } from "../../shared/cluster/objects.ts";
-import { isOver, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { hasEnded, isInPhase } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   followedVolumesOf,
   hasVolume,
@@ -24,7 +24,7 @@ export function usersOn(
 ): readonly Task[] {
   return snapshot
     .tasksOfNode(nodeID)
-    .filter((task) => !isOver(task) && mountsAny(task, { volumes }) && !isCopier(snapshot, task));
+    .filter((task) => !hasEnded(task) && mountsAny(task, { volumes }) && !isCopier(snapshot, task));
 }
 
 /** The services that use the node's copies, or would with their next task. */
@@ -39,7 +39,10 @@ export function servicesOn(
     if (isCopier(snapshot, { serviceID: id })) return false;
     if (users.some(({ serviceID }) => serviceID === id)) return true;
     if (claims.some(({ service }) => service === spec.name)) return true;
-    if (snapshot.tasksOfService(id).some((task) => isWanted(task) && !isOver(task))) return false;
+    if (
+      snapshot.tasksOfService(id).some((task) => isInPhase(task, "pending", "starting", "running"))
+    )
+      return false;
     const { containerSpec, placement } = spec.taskTemplate;
     const mounts = (containerSpec.mounts ?? []).filter(isLocalVolume);
     return (
@@ -53,7 +56,7 @@ export function servicesOn(
 export function volumeGroupsOn(snapshot: Snapshot, node: Node): readonly (readonly string[])[] {
   const ofTasks = snapshot
     .tasksOfNode(node.id)
-    .filter((task) => isWanted(task) && !isOver(task))
+    .filter((task) => isInPhase(task, "pending", "starting", "running"))
     .map((task) => followedVolumesOf(task).map(({ name }) => name));
   const ofClaims = Array.from(Map.groupBy(node.volumeClaims ?? [], claimantOf).values(), (claims) =>
     claims.map(({ volume }) => volume),

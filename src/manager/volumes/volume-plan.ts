@@ -1,7 +1,7 @@
 /** Decides which nodes a volume has to be available to, and the next call to its plugin. Pure. */
 import type { NodeID, VolumeID } from "../../base/ids.ts";
 import type { PublishStatus, Volume } from "../../shared/cluster/objects.ts";
-import { isOver } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { hasEnded } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import type { Snapshot } from "../store/store.ts";
 
 /** A node's part in one volume. */
@@ -23,7 +23,7 @@ export function neededNodes(snapshot: Snapshot): ReadonlyMap<VolumeID, ReadonlyS
   const needed = new Map<VolumeID, Set<NodeID>>();
   for (const task of snapshot.list("task")) {
     const { volumes = [], nodeID } = task;
-    if (volumes.length === 0 || nodeID === undefined || isOver(task)) continue;
+    if (volumes.length === 0 || nodeID === undefined || hasEnded(task)) continue;
     for (const { id } of volumes) needed.set(id, (needed.get(id) ?? new Set()).add(nodeID));
   }
   return needed;

@@ -8,7 +8,7 @@ import { dataPathAddrOf } from "../../../manager/store/queries/underlay.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import { addressNumber } from "../../../shared/cluster/networks/cidr.ts";
 import type { Attachment, Network, Node, Service, Task } from "../../../shared/cluster/objects.ts";
-import { isOver } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { hasEnded } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { taskName } from "../../../shared/cluster/tasks/task-names.ts";
 import { endpointsOf } from "../../../shared/mesh/mesh.ts";
 import type { MemberBackend, NetworkPeer } from "../request/backend.ts";
@@ -152,7 +152,7 @@ function isIn(snapshot: Snapshot, service: Service, network: Network): boolean {
 }
 
 function addressIn(task: Task, network: Network): string | undefined {
-  if (isOver(task)) return undefined;
+  if (hasEnded(task)) return undefined;
   const attachment = task.networksAttachments.find((each) => each.network.id === network.id);
   return attachment?.addresses[0] === undefined
     ? undefined

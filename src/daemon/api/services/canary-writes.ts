@@ -2,7 +2,7 @@
 
 import { defined } from "../../../base/data/defined.ts";
 import { ConflictError, InvalidParameterError } from "../../../base/errors.ts";
-import { isCanary, isWell } from "../../../manager/orchestrator/slots/slots.ts";
+import { isCanary } from "../../../manager/orchestrator/slots/slots.ts";
 import type { Snapshot, Transaction } from "../../../manager/store/store.ts";
 import { canaryObstacleOf } from "../../../shared/cluster/labels/label-rules.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
@@ -13,7 +13,7 @@ import { targetFor, targetsOfRoutes } from "../../../shared/cluster/routes/route
 import { sameValue } from "../../../shared/cluster/same-value.ts";
 import { canaryWaitOf } from "../../../shared/cluster/services/canary.ts";
 import { isSameTemplate, isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
-import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isHealthy, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 
 /** The service after an update, with its canary if it needs one. Its previous spec is the stable version. */
 export function withCanary(snapshot: Snapshot, before: Service, service: Service): Service {
@@ -97,7 +97,7 @@ export function promoteCanary(tx: Transaction, service: Service, isForced: boole
 
 function hasServingCanary(snapshot: Snapshot, service: Service): boolean {
   return snapshot.tasksOfService(service.id).some((task) => {
-    if (!isCanary(task) || !isWanted(task) || !isWell(task)) return false;
+    if (!isCanary(task) || !isWanted(task) || !isHealthy(task)) return false;
     const node = nodeOf(snapshot, task);
     return presenceOf(task, node) !== "absent" && !isTaskDirty(service, task, node);
   });

@@ -6,7 +6,7 @@
  */
 
 import * as v from "valibot";
-import { isSettled } from "../../../manager/orchestrator/slots/restart-policy.ts";
+import { isEndedByPolicy } from "../../../manager/orchestrator/slots/restart-policy.ts";
 import { type Slot, slotsOf } from "../../../manager/orchestrator/slots/slots.ts";
 import { findService } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
@@ -22,7 +22,7 @@ import {
 import { sameValue } from "../../../shared/cluster/same-value.ts";
 import { stackOf } from "../../../shared/cluster/services/start-order.ts";
 import { isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
-import { isOver } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { hasEnded } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { decodeImage } from "../../../shared/docker/engine-objects.ts";
 import { isSameImage } from "../../../shared/docker/image-names.ts";
 import { isFromRegistry } from "../../../shared/protocol/image-identity.ts";
@@ -151,11 +151,11 @@ function keepsTasks(
 
 /** Whether an update would replace the slot's task. A job's finished tasks run again in any case. */
 function isPresent(snapshot: Snapshot, service: Service, slot: Slot): boolean {
-  if (isJob(service.spec)) return slot.wanted.some((task) => !isOver(task));
+  if (isJob(service.spec)) return slot.wanted.some((task) => !hasEnded(task));
   if (slot.wanted.length > 0) return true;
   const { slotOrNode } = slot;
   const isGone = "nodeID" in slotOrNode && snapshot.get("node", slotOrNode.nodeID) === undefined;
-  return !isGone && isSettled(slot, service);
+  return !isGone && isEndedByPolicy(slot, service);
 }
 
 function hasTriedImage({ status }: Task): boolean {

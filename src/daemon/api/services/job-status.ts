@@ -3,14 +3,13 @@ import type { Snapshot } from "../../../manager/store/store.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import {
   isJob,
-  isTerminal,
   type JobStatus,
   type Service,
   type ServiceSpec,
   type UpdateStatus,
 } from "../../../shared/cluster/objects.ts";
 import { isScheduled } from "../../../shared/cluster/services/schedule.ts";
-import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isInPhase } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { failedOrderStatus } from "./failed-order.ts";
 import { stalledStatus } from "./stalled-update.ts";
 
@@ -55,7 +54,7 @@ export function nextJobStatus(
 function runOf(snapshot: Snapshot, { id, jobStatus }: Service) {
   if (jobStatus?.schedule?.run === "none") return "none";
   const tasks = snapshot.tasksOfService(id);
-  return tasks.some((task) => isWanted(task) && !isTerminal(task.status.state)) ? "open" : "ended";
+  return tasks.some((task) => isInPhase(task, "pending", "starting", "running")) ? "open" : "ended";
 }
 
 /**

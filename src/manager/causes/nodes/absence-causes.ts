@@ -2,20 +2,14 @@
 
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import { presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
-import {
-  isJob,
-  isTerminal,
-  type Node,
-  type Service,
-  type Task,
-} from "../../../shared/cluster/objects.ts";
+import { isJob, type Node, type Service, type Task } from "../../../shared/cluster/objects.ts";
 import {
   awaitsDaemon,
   awaitsNode,
   failoverOf,
   isOriginal,
 } from "../../../shared/cluster/tasks/failover.ts";
-import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isInPhase, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { mayBeReplaced } from "../../local-volumes/dismissals.ts";
 import { hasClaimOn } from "../../local-volumes/volume-claims.ts";
 import { policyOf, staysWithVolumes } from "../../local-volumes/volume-policy.ts";
@@ -33,7 +27,7 @@ export function absenceCauses({ snapshot, service, slots, running }: Subject): r
     tasks.flatMap((task) => {
       const node = nodeOf(snapshot, task);
       if (node === undefined || presenceOf(task, node) !== "absent") return [];
-      const isMissed = awaitsNode(task, node) || (isWanted(task) && !isTerminal(task.status.state));
+      const isMissed = awaitsNode(task, node) || isInPhase(task, "pending", "starting", "running");
       if (!isMissed || tasks.some((next) => awaitsData(snapshot, next))) return [];
       return [{ task, node, wait: waitOf(snapshot, task, node) }];
     }),

@@ -38,7 +38,7 @@ export function withReasons(subject: Subject, failures: readonly Cause[]): reado
   );
   const ended = [...failureOf.keys()]
     .flatMap((id) => snapshot.get("task", id) ?? [])
-    .filter(hasEnded);
+    .filter(({ status }) => isTerminal(status.state));
   const live = wanted.filter(
     ({ status: { state } }) => state === "starting" || state === "running",
   );
@@ -62,7 +62,8 @@ export function withReasons(subject: Subject, failures: readonly Cause[]): reado
       (one) => !one.reason.isFromSettings && isHarmful(one.reason) && !isEndedRun(one.task),
     );
     const harm = isSeen ? undefined : (reason.harm ?? "possible");
-    const output = kind === "file-access" && !hasEnded(task) ? logOf(task) : undefined;
+    const output =
+      kind === "file-access" && !isTerminal(task.status.state) ? logOf(task) : undefined;
     return cause({
       kind,
       severity: isFailing ? "failing" : "warning",
@@ -123,8 +124,4 @@ function explained(failure: Cause, reason: Reason | undefined): Cause {
   const isReplaced =
     failure.kind === "unhealthy" || (checked !== undefined && hasUpdate(reason.fix));
   return isReplaced ? { ...rest, fix: "" } : rest;
-}
-
-function hasEnded({ status }: Task): boolean {
-  return isTerminal(status.state);
 }

@@ -3,9 +3,9 @@
 import { defined } from "../../../base/data/defined.ts";
 import type { Service, Task } from "../../../shared/cluster/objects.ts";
 import { canaryWaitOf } from "../../../shared/cluster/services/canary.ts";
-import { isRefused } from "../../orchestrator/placement/drain-handover.ts";
 import { hasFailed } from "../../orchestrator/slots/restart-counts.ts";
 import { byAge, isCanary } from "../../orchestrator/slots/slots.ts";
+import { isRefused } from "../../orchestrator/updates/missing-room.ts";
 import { type Cause, cause } from "../cause.ts";
 import { concerning, type Subject } from "../subject.ts";
 import { failureOf } from "../tasks/task-failure.ts";

@@ -3,9 +3,13 @@
 import { presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import { isUnderWay, type Service, type Task } from "../../../shared/cluster/objects.ts";
 import { isStopFirst } from "../../../shared/cluster/services/update-config.ts";
-import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { isRefused } from "../../orchestrator/placement/drain-handover.ts";
+import {
+  hasEnded,
+  isWanted,
+  replacesServingTask,
+} from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { isCanary, slotKeyOf } from "../../orchestrator/slots/slots.ts";
+import { isRefused } from "../../orchestrator/updates/missing-room.ts";
 import { FreedRoom } from "../../scheduler/freed-room.ts";
 import { holdsRoom } from "../../scheduler/node-info.ts";
 import type { Snapshot } from "../../store/store.ts";
@@ -18,16 +22,14 @@ export function stallingTaskOf(snapshot: Snapshot, service: Service): Task | und
   if (!isUnderWay(service.updateStatus)) return undefined;
   const tasks = snapshot
     .tasksOfService(service.id)
-    .filter((task) => !isOver(task) && presenceOf(task, nodeOf(snapshot, task)) !== "absent");
+    .filter((task) => !hasEnded(task) && presenceOf(task, nodeOf(snapshot, task)) !== "absent");
   const stopping = new Set(tasks.filter((task) => !isWanted(task)).map(slotKeyOf));
   const latest = tasks.filter(
     (task) =>
       task.specVersion.index === service.specVersion.index && isWanted(task) && !isCanary(task),
   );
   const refused = latest.filter((task) => isRefused(task) && !stopping.has(slotKeyOf(task)));
-  const replacement = refused.find(
-    ({ orchestration }) => orchestration?.origin === "update" && orchestration.isExcused !== true,
-  );
+  const replacement = refused.find(replacesServingTask);
   // The update passes the other slots, but its version has to run in one.
   return replacement ?? (refused.length === latest.length ? refused[0] : undefined);
 }

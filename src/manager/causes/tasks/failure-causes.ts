@@ -8,7 +8,7 @@ import { isOneShot } from "../../../shared/cluster/services/one-shot.ts";
 import { isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { dueMsOf, failuresBefore, hasFailed } from "../../orchestrator/slots/restart-counts.ts";
-import { isSettled } from "../../orchestrator/slots/restart-policy.ts";
+import { isEndedByPolicy } from "../../orchestrator/slots/restart-policy.ts";
 import { isCanary, type Slot } from "../../orchestrator/slots/slots.ts";
 import { type Cause, cause } from "../cause.ts";
 import { hasUpdate } from "../commands.ts";
@@ -31,7 +31,7 @@ const CHECKED =
 interface FailingSlot {
   readonly failure: Failure;
   readonly inRow: number;
-  readonly isGivenUp: boolean;
+  readonly isFinal: boolean;
   /** The failed task, unless the history has dropped it, and the task that follows it. */
   readonly tasks: readonly [Task, ...Task[]];
 }
@@ -39,8 +39,8 @@ interface FailingSlot {
 export function failureCauses(subject: Subject): readonly Cause[] {
   const failing = subject.slots.flatMap((slot) => failingSlot(subject, slot) ?? []);
   // The Engine's errors contain IDs, so their texts differ between equal failures.
-  const groups = Map.groupBy(failing, ({ failure: { kind, problem, fix }, isGivenUp }) =>
-    [isGivenUp, fix, kind === "cannot-start" ? "" : problem].join(),
+  const groups = Map.groupBy(failing, ({ failure: { kind, problem, fix }, isFinal }) =>
+    [isFinal, fix, kind === "cannot-start" ? "" : problem].join(),
   );
   return Array.from(groups.values(), (group) => causeOf(subject, group));
 }
@@ -58,16 +58,16 @@ function failingSlot(subject: Subject, slot: Slot): FailingSlot | undefined {
   const last = lastTaskOf(subject, slot);
   if (last === undefined) return undefined;
   const { inRow = 0, lastLifeMs = 0 } = last.orchestration?.failures ?? {};
-  const isGivenUp = isSettled(slot, service);
+  const isFinal = isEndedByPolicy(slot, service);
   if (hasFailed(last)) {
-    return { failure: failureOf(last), inRow: inRow + 1, isGivenUp, tasks: [last] };
+    return { failure: failureOf(last), inRow: inRow + 1, isFinal, tasks: [last] };
   }
   if (last.status.state === "complete") {
     const isDead =
-      isGivenUp && last.spec.restartPolicy?.condition === "on-failure" && !isOneShot(last);
-    return isDead ? { failure: ENDED_SERVER, inRow: 1, isGivenUp, tasks: [last] } : undefined;
+      isFinal && last.spec.restartPolicy?.condition === "on-failure" && !isOneShot(last);
+    return isDead ? { failure: ENDED_SERVER, inRow: 1, isFinal, tasks: [last] } : undefined;
   }
-  if (isGivenUp) return { failure: STOPPED, inRow: 1, isGivenUp, tasks: [last] };
+  if (isFinal) return { failure: STOPPED, inRow: 1, isFinal, tasks: [last] };
   const hasRecovered =
     last.status.state === "running" &&
     (failuresBefore(last, nowMs) === 0 ||
@@ -75,8 +75,8 @@ function failingSlot(subject: Subject, slot: Slot): FailingSlot | undefined {
   if (inRow === 0 || hasRecovered || isTerminal(last.status.state)) return undefined;
   const failed = slot.tasks.findLast(hasFailed);
   return failed === undefined
-    ? { failure: FORGOTTEN, inRow, isGivenUp, tasks: [last] }
-    : { failure: failureOf(failed), inRow, isGivenUp, tasks: [failed, last] };
+    ? { failure: FORGOTTEN, inRow, isFinal, tasks: [last] }
+    : { failure: failureOf(failed), inRow, isFinal, tasks: [failed, last] };
 }
 
 const STOPPED: Failure = {
@@ -101,12 +101,12 @@ const FORGOTTEN: Failure = {
 /** The slot with the most failures speaks for its group. */
 function causeOf(subject: Subject, group: readonly FailingSlot[]): Cause {
   const worst = group.reduce((a, b) => (b.inRow > a.inRow ? b : a));
-  const { failure, inRow, isGivenUp } = worst;
+  const { failure, inRow, isFinal } = worst;
   const { spec } = subject.service;
   const again = `Once the cause is gone, ${isJob(spec) ? "run the job" : "start it"} again with 'docker service update --force ${spec.name}'.`;
   const hasStarted = failure.kind !== "cannot-start";
-  const isRoutine = !isGivenUp && isEndedRun(worst.tasks[0]);
-  const isPassing = hasStarted && inRow === 1 && !isGivenUp && subject.running.length > 0;
+  const isRoutine = !isFinal && isEndedRun(worst.tasks[0]);
+  const isPassing = hasStarted && inRow === 1 && !isFinal && subject.running.length > 0;
   return cause({
     ...failure,
     severity: isPassing || isRoutine ? "warning" : "failing",
@@ -114,10 +114,10 @@ function causeOf(subject: Subject, group: readonly FailingSlot[]): Cause {
     problem: [
       failure.problem,
       ...(hasStarted && inRow > 1 ? [`${inRow} times in a row`] : []),
-      ...(isGivenUp ? [policyText(worst.tasks[0])] : []),
+      ...(isFinal ? [policyText(worst.tasks[0])] : []),
     ].join(", "),
     ...present({ checked: failure.fix === "" ? CHECKED : "" }),
-    fix: isGivenUp && !hasUpdate(failure.fix) ? `${failure.fix} ${again}`.trim() : failure.fix,
+    fix: isFinal && !hasUpdate(failure.fix) ? `${failure.fix} ${again}`.trim() : failure.fix,
     ...concerning(group.flatMap(({ tasks }) => tasks)),
   });
 }

@@ -7,7 +7,7 @@ import { closest } from "../../../base/text/typos.ts";
 import { attributeOf, unmetExpression } from "../../../shared/cluster/nodes/constraints.ts";
 import { nodeStateOf, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Node, Task } from "../../../shared/cluster/objects.ts";
-import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { phaseOf } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { placeOf } from "../../local-volumes/task-place.ts";
 import type { Slot } from "../../orchestrator/slots/slots.ts";
 import { type Obstacle, unavailability } from "../../scheduler/filters.ts";
@@ -62,7 +62,7 @@ function refusedTasks(snapshot: Snapshot, { tasks, wanted }: Slot): readonly Tas
   const refused = wanted
     .filter((task) => isPending(task) && task.status.err && isPresent(task))
     .filter((task) => placeOf(snapshot, task).kind !== "wait");
-  const isStopping = (task: Task) => !isWanted(task) && !isOver(task) && isPresent(task);
+  const isStopping = (task: Task) => phaseOf(task) === "stopping" && isPresent(task);
   return refused.length > 0 && tasks.some(isStopping) ? [] : refused;
 }
 

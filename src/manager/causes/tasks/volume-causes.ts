@@ -10,7 +10,12 @@ import {
   type VolumePlace,
 } from "../../../shared/cluster/objects.ts";
 import { failoverMsOf } from "../../../shared/cluster/tasks/failover.ts";
-import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import {
+  hasEnded,
+  isInPhase,
+  isWanted,
+  phaseOf,
+} from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   followedVolumesOf,
   hasVolume,
@@ -178,10 +183,7 @@ function awaitingHome(
     return undefined;
   // The slot's previous task still has the port or the reservation.
   const isPrevious = (other: Task) =>
-    other.serviceID === task.serviceID &&
-    other.slot === task.slot &&
-    !isWanted(other) &&
-    !isOver(other);
+    other.serviceID === task.serviceID && other.slot === task.slot && phaseOf(other) === "stopping";
   const isFreed = (node: Node) =>
     unavailability(node) === undefined && snapshot.tasksOfNode(node.id).some(isPrevious);
   if (homes.some(isFreed)) return undefined;
@@ -246,7 +248,7 @@ function lackOf(snapshot: Snapshot, task: Task) {
   const node = nodeOf(snapshot, task);
   if (node === undefined || presenceOf(task, node) === "absent") return undefined;
   if (!isTaskStateAtLeast(task.status.state, "assigned")) return undefined;
-  if (isOver(task) && !LABELS.schedule.isSet(task.serviceAnnotations.labels)) return undefined;
+  if (hasEnded(task) && !LABELS.schedule.isSet(task.serviceAnnotations.labels)) return undefined;
   for (const { name: volume } of followedVolumesOf(task)) {
     const places = dataElsewhere(snapshot, placedClaims(snapshot), task, volume);
     const [first] = places;
@@ -398,7 +400,8 @@ function wayOn(
 ): string {
   const isReady = nodeStateOf(snapshot.get("node", place.nodeID)).kind === "ready";
   const isUser = (task: Task) =>
-    !isOver(task) && isWanted(task) && followedVolumesOf(task).some(({ name }) => name === volume);
+    isInPhase(task, "pending", "starting", "running") &&
+    followedVolumesOf(task).some(({ name }) => name === volume);
   const isLeft = own?.claim.left?.some(({ nodeID }) => nodeID === place.nodeID) === true;
   if (!isLeft && isReady && snapshot.tasksOfNode(place.nodeID).some(isUser)) return "";
   return ` To continue with the present copy, run ${choiceOf(snapshot, "forget", { volume, place })}.`;

@@ -3,8 +3,13 @@
 import { present } from "../../../base/data/defined.ts";
 import type { AttachmentID, TaskID } from "../../../base/ids.ts";
 import { nodeStateOf, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
-import { isTaskStateAtLeast, type Node, type Task } from "../../../shared/cluster/objects.ts";
-import { isOver, isSucceededSoon, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import type { Node, Task } from "../../../shared/cluster/objects.ts";
+import {
+  hasEnded,
+  isInPhase,
+  isWanted,
+  restartsSoon,
+} from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { type MeshEndpoint } from "../../../shared/mesh/mesh.ts";
 import type { OnDamage } from "../damaged-objects.ts";
 import type { Suspicion, Suspicions } from "../nodes/suspicions.ts";
@@ -56,7 +61,7 @@ export function endpointState(
   ofService: readonly Task[],
 ): Pick<MeshEndpoint, "state" | "suspect"> | undefined {
   const { state, unhealthy, interrupted } = task.status;
-  if (isOver(task) || !isTaskStateAtLeast(state, "assigned")) return undefined;
+  if (!isInPhase(task, "starting", "running", "stopping")) return undefined;
   const wouldServe = !unhealthy && !interrupted && (isWanted(task) || facts.last.has(task.id));
   // A suspect gets new connections only if its service has no other task.
   const suspect = { state: "draining", ...present({ suspect: wouldServe }) } as const;
@@ -102,7 +107,7 @@ export function asEndpoint(attachmentID: AttachmentID): TaskID {
 export function interruptionOf(tasks: readonly Task[]): { readonly interrupted?: true } {
   const isInterrupted = tasks.some((task) => {
     if (!isWanted(task)) return false;
-    if (isOver(task) || task.status.interrupted === true) return isSucceededSoon(task);
+    if (hasEnded(task) || task.status.interrupted === true) return restartsSoon(task);
     return task.orchestration?.isAwaited === true && task.status.state !== "running";
   });
   return isInterrupted ? { interrupted: true } : {};

@@ -6,7 +6,7 @@
 
 import { presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
-import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isInPhase, isWanted, phaseOf } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { guarded, type OnDamage } from "../damaged-objects.ts";
 import type { EndpointEvidence, LastTasks } from "./endpoint-state.ts";
@@ -51,7 +51,7 @@ function lastOfService(
 ): readonly Task[] {
   const tasks = snapshot.tasksOfService(serviceID);
   // The usual case.
-  if (tasks.every((task) => isWanted(task) || isOver(task))) return [];
+  if (tasks.every((task) => phaseOf(task) !== "stopping")) return [];
   const nodeOf = ({ nodeID }: Task) => snapshot.get("node", nodeID ?? "");
   const serving = tasks.filter((task) => {
     const { state, unhealthy } = task.status;
@@ -59,8 +59,8 @@ function lastOfService(
     return state === "running" && unhealthy !== true && !lost.has(task.id) && !isDown;
   });
   // A successor without a node may get one when this task has made room.
-  const isComing = tasks.some((task) => isWanted(task) && !isOver(task));
-  if (serving.some(isWanted) || !isComing) return [];
+  const hasSuccessor = tasks.some((task) => isInPhase(task, "pending", "starting", "running"));
+  if (serving.some(isWanted) || !hasSuccessor) return [];
   return serving.filter(
     (task) =>
       // The mesh has no connections for a task without a network. On the host's network it would wait for the host's own

@@ -15,7 +15,7 @@ import {
 import { publishAccess } from "../../../shared/cluster/ports/publish-labels.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
 import { isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
-import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isInPhase } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { type MeshPort, type PublishedTask, portKey } from "../../../shared/mesh/mesh.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { type EndpointFacts, endpointState } from "./endpoint-state.ts";
@@ -137,8 +137,7 @@ function isLeaving(
   const wasInMesh = previousSpec?.endpointSpec?.ports?.some(isSame) === true;
   return tasks.some(
     (task) =>
-      isWanted(task) &&
-      !isOver(task) &&
+      isInPhase(task, "pending", "starting", "running") &&
       (task.endpoint?.ports.some(isSame) === true ||
         (isUnderWay(updateStatus) && wasInMesh && task.status.state !== "running")),
   );

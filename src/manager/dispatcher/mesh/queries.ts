@@ -2,9 +2,9 @@
 
 import type { TaskID } from "../../../base/ids.ts";
 import { withoutPrefixLength } from "../../../base/net/ip-address.ts";
-import { isTaskStateAtLeast, type Network, type Task } from "../../../shared/cluster/objects.ts";
+import type { Network, Task } from "../../../shared/cluster/objects.ts";
 import { awaitsNode } from "../../../shared/cluster/tasks/failover.ts";
-import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isInPhase, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { MeshTable } from "../../../shared/mesh/mesh-table.ts";
 import { mustStop } from "../../../shared/protocol/assignment.ts";
 import type { Snapshot } from "../../store/store.ts";
@@ -37,7 +37,7 @@ export function stoppingEndpoints(snapshot: Snapshot, mesh: MeshTable): readonly
 export function overlaysOfNode(snapshot: Snapshot, nodeID: string): ReadonlySet<string> {
   const networks = new Set<string>();
   for (const task of readableTasksOfNode(snapshot, nodeID)) {
-    if (!isTaskStateAtLeast(task.status.state, "assigned") || isOver(task)) continue;
+    if (!isInPhase(task, "starting", "running", "stopping")) continue;
     for (const { network } of task.networksAttachments) networks.add(network.id);
     for (const { id } of task.localNetworks ?? []) networks.add(id);
   }

@@ -5,7 +5,7 @@ import { OWN_NODE } from "../../../shared/cluster/labels/balance-values.ts";
 import type { Labels, Node, Service, Task } from "../../../shared/cluster/objects.ts";
 import { balanceLabelsOf, preferredValueOf } from "../../../shared/cluster/ports/balance-labels.ts";
 import { canaryPercentOf } from "../../../shared/cluster/services/canary.ts";
-import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { hasEnded, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { MeshBalance, MeshEndpoint, MeshService } from "../../../shared/mesh/mesh.ts";
 import type { Snapshot } from "../../store/store.ts";
 
@@ -16,7 +16,7 @@ export function serviceBalance(
   tasks: readonly Task[],
 ): Pick<MeshService, "balance"> {
   const { prefer, sticky } = balanceLabelsOf(labels);
-  const canaries = tasks.filter((task) => canaryPercentOf(task) !== undefined && !isOver(task));
+  const canaries = tasks.filter((task) => canaryPercentOf(task) !== undefined && !hasEnded(task));
   const canary = canaries.find(isWanted) ?? canaries[0];
   if ((prefer ?? sticky ?? canary) === undefined) return {};
   const zones = isNodeLabel(prefer) ? zonesOf(snapshot.list("node"), prefer) : [];

@@ -1,12 +1,12 @@
 /** Finds the tasks that must end before a job's task starts, so that two runs do not overlap. Pure. */
 import { onceForEach } from "../../../base/data/memo.ts";
 import { presenceIn } from "../../../shared/cluster/nodes/node-state.ts";
-import { isTaskStateAtLeast, type Task } from "../../../shared/cluster/objects.ts";
+import type { Task } from "../../../shared/cluster/objects.ts";
 import { awaitsNode } from "../../../shared/cluster/tasks/failover.ts";
-import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { isPrepared } from "../placement/drain-handover.ts";
+import { isInPhase, isPrepared, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { ServiceContext } from "../service-context.ts";
-import { hasStopped, slotKeyOf } from "../slots/slots.ts";
+import { slotKeyOf } from "../slots/slots.ts";
+import { blocksSuccessor } from "../slots/starts.ts";
 import { allowsOverlap } from "./scheduled-runs.ts";
 
 type JobContext = Pick<ServiceContext, "service" | "nodes" | "tasksOfNode">;
@@ -31,7 +31,10 @@ export function earlierRuns(
 ): (task: Task) => EarlierRuns {
   const { service } = context;
   const isPast = (task: Task) => task.jobIteration !== service.jobStatus?.jobIteration;
-  const own = tasks.filter((task) => mayRun(task) && (isPast(task) || !isWanted(task)));
+  const own = tasks.filter(
+    (task) =>
+      isInPhase(task, "starting", "running", "stopping") && (isPast(task) || !isWanted(task)),
+  );
   const counted = allowsOverlap(service) ? own.filter((task) => !isPast(task)) : own;
   const earlier = [...counted, ...namesakes(context)];
   if (earlier.length === 0) return () => NONE;
@@ -61,7 +64,7 @@ export function mayStart({ nodes }: JobContext, task: Task, earlier: EarlierRuns
 
 function judged({ nodes }: JobContext, tasks: readonly Task[]): EarlierRuns {
   const awaited = tasks.filter(
-    (task) => awaitsNode(task, nodes.get(task.nodeID ?? "")) || !hasStopped(task, nodes),
+    (task) => awaitsNode(task, nodes.get(task.nodeID ?? "")) || blocksSuccessor(task, nodes),
   );
   return { awaited, hasLost: awaited.length < tasks.length };
 }
@@ -70,14 +73,10 @@ function judged({ nodes }: JobContext, tasks: readonly Task[]): EarlierRuns {
 function namesakes({ service, nodes, tasksOfNode }: JobContext): readonly Task[] {
   return [...nodes.keys()]
     .flatMap((nodeID) => removedJobTasks(tasksOfNode(nodeID)))
-    .filter((task) => task.serviceID !== service.id && !hasStopped(task, nodes))
+    .filter((task) => task.serviceID !== service.id && blocksSuccessor(task, nodes))
     .filter((task) => task.serviceAnnotations.name === service.spec.name);
 }
 
 const removedJobTasks = onceForEach((tasks: readonly Task[]) =>
   tasks.filter((task) => task.jobIteration !== undefined && task.desiredState === "remove"),
 );
-
-function mayRun(task: Task): boolean {
-  return !isOver(task) && isTaskStateAtLeast(task.status.state, "assigned");
-}

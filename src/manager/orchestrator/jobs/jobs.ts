@@ -3,11 +3,11 @@
  * time begins a new iteration. A job's task has the desired state RUNNING like any other, and users see Docker's COMPLETE.
  */
 import type { InParts } from "../../../base/in-parts.ts";
-import { isTaskStateAtLeast, isTerminal, type Task } from "../../../shared/cluster/objects.ts";
+import { isTerminal, type Task } from "../../../shared/cluster/objects.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
-import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { failoverStep, isWaiting } from "../placement/failover.ts";
-import { globalRules, isOpen } from "../placement/global.ts";
+import { hasEnded, isInPhase, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { awaitsItsNode, failoverStep } from "../placement/failover.ts";
+import { globalRules, takesGlobalTask } from "../placement/global.ts";
 import { replicatedRules } from "../placement/replicated.ts";
 import {
   isDirty,
@@ -19,7 +19,7 @@ import { firstTask } from "../slots/new-tasks.ts";
 import { planSlots } from "../slots/plan-slots.ts";
 import { shouldRestart } from "../slots/restart-policy.ts";
 import type { Limits } from "../slots/slot-state.ts";
-import { byAge, slotsOf } from "../slots/slots.ts";
+import { byAge, isCompleteJob, slotsOf } from "../slots/slots.ts";
 import { earlierRuns, mayStart } from "./earlier-runs.ts";
 import { allowsOverlap, isBetweenRuns } from "./scheduled-runs.ts";
 
@@ -35,13 +35,14 @@ export function* jobStep(
   const isGlobal = spec.mode.globalJob !== undefined;
   const rules = isGlobal ? globalRules(context, []) : replicatedRules(context);
   const tasks = failoverStep(context, known, rules);
-  const current = tasks.filter((task) => isCurrent(context, task));
+  const current = tasks.filter((task) => isOfPresentRun(context, task));
   const mayFinish = (task: Task) =>
-    hasStarted(task) &&
+    isInPhase(task, "starting", "running") &&
+    task.desiredState === "running" &&
     !rules.mustLeave(task) &&
     (allowsOverlap(context.service) || isRepeatedUnchanged(context, task));
   const past = tasks
-    .filter((task) => !isCurrent(context, task))
+    .filter((task) => !isOfPresentRun(context, task))
     .map((task) => (mayFinish(task) ? task : retired(task)));
   yield;
   const isRepair: Limits = ({ kind }) => kind !== "outdated" && kind !== "startable";
@@ -68,7 +69,7 @@ function startStep(
   tasks: readonly Task[],
   rules: PlacementRules,
 ): readonly Task[] {
-  const unstarted = tasks.filter(isUnstarted);
+  const unstarted = tasks.filter(({ desiredState }) => desiredState === "ready");
   if (unstarted.length === 0) return tasks;
   const earlierOf = earlierRuns(context, tasks);
   const held = new Set(unstarted.filter((task) => !mayStart(context, task, earlierOf(task))));
@@ -83,11 +84,13 @@ function startStep(
 /** Creates tasks for slots without one in this iteration, up to the job's limit. */
 function beginSlots(context: ServiceContext, tasks: readonly Task[]): readonly Task[] {
   const { totalCompletions = 0, maxConcurrent = 0 } = context.service.spec.mode.replicatedJob ?? {};
-  const current = tasks.filter((task) => isCurrent(context, task));
+  const current = tasks.filter((task) => isOfPresentRun(context, task));
   // A task of an earlier iteration may still run on an absent node.
-  const waiting = tasks.filter((task) => isWaiting(context, task));
+  const waiting = tasks.filter((task) => awaitsItsNode(context, task));
   const taken = new Set([...current, ...waiting].map(({ slot }) => slot));
-  const room = maxConcurrent - current.filter(isUnderWay).length;
+  const room =
+    maxConcurrent -
+    current.filter((task) => isInPhase(task, "pending", "starting", "running")).length;
   const begun: Task[] = [];
   for (
     let slot = 0;
@@ -105,15 +108,15 @@ function beginSlots(context: ServiceContext, tasks: readonly Task[]): readonly T
  * has to be repeated.
  */
 function beginOnNodes(context: ServiceContext, tasks: readonly Task[]): readonly Task[] {
-  const current = tasks.filter((task) => isCurrent(context, task));
+  const current = tasks.filter((task) => isOfPresentRun(context, task));
   const last = new Map(current.toSorted(byAge).map((task) => [task.nodeID, task]));
   const taken = new Set(
-    [...current.filter(isComplete), ...last.values()]
+    [...current.filter(isCompleteJob), ...last.values()]
       .filter((task) => isWanted(task) || hasRun(task))
       .map(({ nodeID }) => nodeID),
   );
   return [...context.nodes.values()]
-    .filter((node) => isOpen(context, node) && !taken.has(node.id))
+    .filter((node) => takesGlobalTask(context, node) && !taken.has(node.id))
     .slice(0, NEW_TASKS_MAX)
     .map(({ id }) => firstTask(context, { nodeID: id }));
 }
@@ -124,8 +127,8 @@ function beginOnNodes(context: ServiceContext, tasks: readonly Task[]): readonly
  */
 function hasRun(task: Task): boolean {
   const { state } = task.status;
-  if (!isTerminal(state)) return !isOver(task);
-  return isComplete(task) || (state !== "shutdown" && !shouldRestart(task));
+  if (!isTerminal(state)) return !hasEnded(task);
+  return isCompleteJob(task) || (state !== "shutdown" && !shouldRestart(task));
 }
 
 /** Ends a task of an earlier iteration. An ended task becomes history, and a running one is removed. */
@@ -134,23 +137,6 @@ function retired(task: Task): Task {
   return { ...task, desiredState: isTerminal(task.status.state) ? "shutdown" : "remove" };
 }
 
-function isCurrent({ service }: ServiceContext, task: Task): boolean {
+function isOfPresentRun({ service }: ServiceContext, task: Task): boolean {
   return task.jobIteration === service.jobStatus?.jobIteration && task.desiredState !== "remove";
-}
-
-function isUnderWay(task: Task): boolean {
-  return isWanted(task) && !isTerminal(task.status.state);
-}
-
-function hasStarted(task: Task): boolean {
-  const isPlaced = isTaskStateAtLeast(task.status.state, "assigned");
-  return isUnderWay(task) && isPlaced && task.desiredState === "running";
-}
-
-function isUnstarted({ desiredState }: Task): boolean {
-  return desiredState === "ready";
-}
-
-function isComplete(task: Task): boolean {
-  return task.status.state === "complete";
 }

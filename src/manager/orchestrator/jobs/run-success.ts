@@ -3,7 +3,7 @@ import { defined } from "../../../base/data/defined.ts";
 import type { RunSuccess, Service, Task } from "../../../shared/cluster/objects.ts";
 import { scheduleOf } from "../../../shared/cluster/services/schedule.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { isOpen } from "../placement/global.ts";
+import { takesGlobalTask } from "../placement/global.ts";
 import type { ServiceContext } from "../service-context.ts";
 
 /** The planned service with its record, given the tasks from before the plan. */
@@ -32,7 +32,7 @@ function newSuccess(context: ServiceContext, tasks: readonly Task[]): RunSuccess
   const runs = Map.groupBy(tasks, (task) => task.jobIteration ?? -1);
   for (const [jobIteration, run] of [...runs].toSorted(([a], [b]) => b - a)) {
     const done = run.filter((task) => task.status.state === "complete");
-    if (jobIteration <= known || !done.some(isWanted) || !isWhole(context, done)) continue;
+    if (jobIteration <= known || !done.some(isWanted) || !coversWholeRun(context, done)) continue;
     const endMs = done.reduce((ms, { status }) => Math.max(ms, Date.parse(status.timestamp)), 0);
     return { jobIteration, at: new Date(endMs).toISOString() };
   }
@@ -40,13 +40,13 @@ function newSuccess(context: ServiceContext, tasks: readonly Task[]): RunSuccess
 }
 
 /** A global job owes no task to a node that is away, paused or drained. */
-function isWhole(context: ServiceContext, done: readonly Task[]): boolean {
+function coversWholeRun(context: ServiceContext, done: readonly Task[]): boolean {
   const { replicatedJob } = context.service.spec.mode;
   if (replicatedJob !== undefined) {
     return new Set(done.map(({ slot }) => slot)).size >= (replicatedJob.totalCompletions ?? 0);
   }
   const nodeIDs = new Set(done.map(({ nodeID }) => nodeID));
   return [...context.nodes.values()].every(
-    (node) => nodeIDs.has(node.id) || !isOpen(context, node),
+    (node) => nodeIDs.has(node.id) || !takesGlobalTask(context, node),
   );
 }

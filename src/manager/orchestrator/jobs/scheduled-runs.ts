@@ -7,7 +7,7 @@ import { presenceIn } from "../../../shared/cluster/nodes/node-state.ts";
 import type { JobStatus, ScheduleStatus, Service, Task } from "../../../shared/cluster/objects.ts";
 import { type Schedule, scheduleOf } from "../../../shared/cluster/services/schedule.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { isWaiting } from "../placement/failover.ts";
+import { awaitsItsNode } from "../placement/failover.ts";
 import type { ServiceContext } from "../service-context.ts";
 
 /** Timers do not follow a step of the clock, so the time of day is read at least this often. */
@@ -26,10 +26,12 @@ export function scheduleStep(context: ServiceContext, tasks: readonly Task[]): S
   if (jobStatus?.schedule === undefined) return service;
   const schedule = scheduleOf(service.spec.labels);
   const unfinished = tasks.filter(
-    (task) => task.status.state !== "complete" && (isWanted(task) || isWaiting(context, task)),
+    (task) => task.status.state !== "complete" && (isWanted(task) || awaitsItsNode(context, task)),
   );
-  const hasEnded = jobStatus.schedule.run === "open" && unfinished.length === 0;
-  const status = hasEnded ? ({ ...jobStatus.schedule, run: "ended" } as const) : jobStatus.schedule;
+  const isRunOver = jobStatus.schedule.run === "open" && unfinished.length === 0;
+  const status = isRunOver
+    ? ({ ...jobStatus.schedule, run: "ended" } as const)
+    : jobStatus.schedule;
   const { nowMs, now } = deadlines;
   const changed = (changes: ScheduleStatus, run: Partial<JobStatus> = {}): Service => ({
     ...service,
@@ -41,11 +43,11 @@ export function scheduleStep(context: ServiceContext, tasks: readonly Task[]): S
   const dueMs = schedule.nextAfter(handledMs);
   if (dueMs > nowMs) {
     deadlines.planAgainIn(Math.min(dueMs - nowMs, LOOK_MS_MAX));
-    return hasEnded ? changed(status) : service;
+    return isRunOver ? changed(status) : service;
   }
   // All times up to now count as one.
   const isLate = schedule.nextAfter(Math.max(handledMs, nowMs - schedule.deadlineMs)) > nowMs;
-  if (isLate || isBlocked(context, schedule, unfinished)) {
+  if (isLate || wouldOverlap(context, schedule, unfinished)) {
     return changed({ ...status, handledUntil: now, skipped: isLate ? "late" : "overlap" });
   }
   const run = { jobIteration: jobStatus.jobIteration + 1, lastExecution: now };
@@ -53,14 +55,14 @@ export function scheduleStep(context: ServiceContext, tasks: readonly Task[]): S
 }
 
 /** A task on an absent node counts only during its wait, or a dead node would stop all runs. A global job's has no wait. */
-function isBlocked(
+function wouldOverlap(
   context: ServiceContext,
   { overlap }: Schedule,
   unfinished: readonly Task[],
 ): boolean {
   if (overlap === "replace") return false;
   const counted = unfinished.filter(
-    (task) => isWaiting(context, task) || presenceIn(context.nodes, task) !== "absent",
+    (task) => awaitsItsNode(context, task) || presenceIn(context.nodes, task) !== "absent",
   );
   const runs = new Set(counted.map(({ jobIteration }) => jobIteration));
   return runs.size >= (overlap === "allow" ? RUNS_AT_ONCE_MAX : 1);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Task } from "../../../shared/cluster/objects.ts";
 import { makeNode, makeService, makeTask } from "../../../shared/cluster/testing/factories.ts";
-import { mayStay } from "./constraint-enforcer.ts";
+import { stillFitsNode } from "./constraint-enforcer.ts";
 
 test("the room on a node is computed once for all of its tasks", () => {
   let looks = 0;
@@ -19,6 +19,6 @@ test("the room on a node is computed once for all of its tasks", () => {
     };
   });
   const [node, service] = [makeNode({ id: "n1" }), makeService({ id: "s" })];
-  assert.ok(tasks.every((task) => mayStay(task, service, node, () => tasks)));
+  assert.ok(tasks.every((task) => stillFitsNode(task, service, node, () => tasks)));
   assert.ok(looks < 10 * tasks.length, `${looks} looks at ${tasks.length} tasks`);
 });

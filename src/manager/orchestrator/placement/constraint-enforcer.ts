@@ -6,19 +6,18 @@
 import { onceForEach } from "../../../base/data/memo.ts";
 import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
 import { stillOffers } from "../../../shared/cluster/nodes/generic-resources.ts";
-import {
-  type GenericResource,
-  isTaskStateAtLeast,
-  type Node,
-  type Resources,
-  type Service,
-  type Task,
+import type {
+  GenericResource,
+  Node,
+  Resources,
+  Service,
+  Task,
 } from "../../../shared/cluster/objects.ts";
-import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isInPhase } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { byAge } from "../slots/slots.ts";
 
 /** `others` returns all tasks of the node. */
-export function mayStay(
+export function stillFitsNode(
   task: Task,
   service: Service,
   node: Node,
@@ -38,8 +37,7 @@ export function mayStay(
  */
 const crowdedOut = onceForEach(({ description }: Node) =>
   onceForEach((tasks: readonly Task[]): ReadonlySet<string> => {
-    const isHere = (each: Task) =>
-      isWanted(each) && !isOver(each) && isTaskStateAtLeast(each.status.state, "assigned");
+    const isHere = (each: Task) => isInPhase(each, "starting", "running");
     const here = tasks.filter(isReserving).filter(isHere);
     const resources = description?.resources ?? {};
     // If all tasks fit in one order, they fit in any order.

@@ -4,7 +4,7 @@
  * may return before the successor runs (docs/internals/decisions/0018).
  */
 
-import { nodeStateOf, presenceIn, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
+import { presenceIn } from "../../../shared/cluster/nodes/node-state.ts";
 import {
   isJob,
   isTaskStateAtLeast,
@@ -13,9 +13,9 @@ import {
 } from "../../../shared/cluster/objects.ts";
 import { targetPortsOf } from "../../../shared/cluster/ports/target-ports.ts";
 import { keepsData } from "../../../shared/cluster/tasks/failover.ts";
-import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isServing, isWanted, phaseOf } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { PlacementRules, ServiceContext } from "../service-context.ts";
-import { hasEnded, isRunning, isServing } from "../slots/slots.ts";
+import { isRefusalFinal, lacksAddress } from "../updates/missing-room.ts";
 import { mayReclaim } from "./failover.ts";
 
 /** After this the task is stopped, even if its successor does not run. */
@@ -26,11 +26,11 @@ export const PULL_MS_MAX = 600_000;
 /** The next step for a task that has to leave. */
 export type Handover =
   /** It stops first, and its successor is created. */
-  | "move"
+  | "stop first"
   /** It stops: its successor runs, or is not worth waiting for. */
   | "stop"
   /** It continues, and its successor is created. */
-  | "begin"
+  | "start first"
   /** It continues until its successor runs. */
   | "wait";
 
@@ -43,27 +43,27 @@ export function handoverOf(
 ): Handover {
   const { nodes, service } = context;
   const mayComeBack = (each: Task) =>
-    isRunning(each) && presenceIn(nodes, each) === "absent" && !isJob(service.spec);
-  const canGoOn = (each: Task) => canRunTwice(each) && serves(each, nodes.get(each.nodeID ?? ""));
+    each.status.state === "running" && presenceIn(nodes, each) === "absent" && !isJob(service.spec);
+  const canGoOn = (each: Task) => canServeBesideSuccessor(each, nodes);
   // An unhealthy task is about to end anyway.
-  const isSick = ({ status }: Task) => status.unhealthy === true;
-  const staying = wanted.filter((other) => !mustLeave(other) && !isSick(other));
+  const isUnhealthy = ({ status }: Task) => status.unhealthy === true;
+  const staying = wanted.filter((other) => !mustLeave(other) && !isUnhealthy(other));
   if (staying.length === 0) {
     // If no task of the slot may stay, as when a successor's node is drained too, one is kept and replaced again.
     const leaving = wanted
       .filter(mustLeave)
-      .toSorted((a, b) => Number(isSick(a)) - Number(isSick(b)));
+      .toSorted((a, b) => Number(isUnhealthy(a)) - Number(isUnhealthy(b)));
     const original = leaving.find((each) => mayReclaim(context, each));
     const serving = original ?? leaving.find(canGoOn) ?? leaving.find(mayComeBack);
     if (task !== (serving ?? leaving[0])) return "stop";
-    return serving === undefined ? "move" : "begin";
+    return serving === undefined ? "stop first" : "start first";
   }
   if (mayReclaim(context, task)) return "wait";
-  if (staying.some(isRunning)) return "stop";
+  if (staying.some(({ status }) => status.state === "running")) return "stop";
   if (mayComeBack(task)) return "wait";
   if (!canGoOn(task)) return "stop";
-  const coming = staying.filter((other) => mayCome(context, other));
-  return coming.length === 0 || isOverdue(context, task, coming) ? "stop" : "wait";
+  const coming = staying.filter((other) => mayGetNode(context, other));
+  return coming.length === 0 || hasHandoverTimedOut(context, task, coming) ? "stop" : "wait";
 }
 
 /**
@@ -80,16 +80,16 @@ export function isLastToServe(
     (other) => presenceIn(nodes, other) !== "absent" && !lacksAddress(other),
   );
   if (coming.length === 0 || coming.some((other) => isServing(other, nodes))) return false;
-  if (!canRunTwice(task) || !serves(task, nodes.get(task.nodeID ?? ""))) return false;
-  return !isOverdue(context, task, coming);
+  if (!canServeBesideSuccessor(task, nodes)) return false;
+  return !hasHandoverTimedOut(context, task, coming);
 }
 
 /**
  * Whether a node may take the task. If a node has changed since the task was refused, the scheduler may still place it.
  */
-function mayCome(context: ServiceContext, task: Task): boolean {
+function mayGetNode(context: ServiceContext, task: Task): boolean {
   const hasChanged = ({ version }: Node) => version.index > task.version.index;
-  if (!isHopeless(context, task)) return true;
+  if (!isRefusalFinal(context, task)) return true;
   return !lacksAddress(task) && [...context.nodes.values()].some(hasChanged);
 }
 
@@ -108,13 +108,13 @@ export function lastToLeave(
   if (tasks.some((task) => serves(task) && !mustLeave(task))) return;
   if (tasks.some((task) => task !== last && serves(task))) return last;
   const coming = tasks.filter(
-    (task) => isWanted(task) && !mustLeave(task) && mayCome(context, task),
+    (task) => isWanted(task) && !mustLeave(task) && mayGetNode(context, task),
   );
-  return coming.length === 0 || isOverdue(context, last, coming) ? undefined : last;
+  return coming.length === 0 || hasHandoverTimedOut(context, last, coming) ? undefined : last;
 }
 
 /** Whether the task has waited long enough for these successors. */
-function isOverdue(
+function hasHandoverTimedOut(
   { nodes, deadlines, service }: ServiceContext,
   task: Task,
   coming: readonly Task[],
@@ -125,37 +125,10 @@ function isOverdue(
   const reasonMs = Math.max(...reasons.map((time) => Date.parse(time) || 0));
   const times = coming.map((other) => {
     const { createdAt, updatedAt, status, orchestration } = other;
-    if (hasEnded(other) || orchestration?.origin === "restart") return reasonMs;
+    if (phaseOf(other) === "exited" || orchestration?.origin === "restart") return reasonMs;
     return Date.parse(isTaskStateAtLeast(status.state, "ready") ? updatedAt : createdAt);
   });
   return deadlines.reached(task.id, Math.max(...times), isPulling ? PULL_MS_MAX : HANDOVER_MS_MAX);
-}
-
-/** Whether the task is ready to start and waits only for its predecessor to stop. */
-export function isPrepared(task: Task): boolean {
-  const isReady = task.desiredState === "ready" && isTaskStateAtLeast(task.status.state, "ready");
-  return isReady && !hasEnded(task);
-}
-
-/** Whether the allocator has found no address for the task, or the scheduler no node. */
-export function isRefused(task: Task): boolean {
-  const { state, err } = task.status;
-  return lacksAddress(task) || (state === "pending" && err !== undefined);
-}
-
-function lacksAddress({ status }: Task): boolean {
-  return status.state === "new" && status.fullNetworks !== undefined;
-}
-
-/**
- * Whether the task cannot start until room is made. A new manager first refuses all tasks, until the nodes have connected. That does
- * not count.
- */
-export function isHopeless({ nodes }: Pick<ServiceContext, "nodes">, task: Task): boolean {
-  return (
-    isRefused(task) &&
-    ![...nodes.values()].some((node) => nodeStateOf(node).kind === "reconnecting")
-  );
 }
 
 /**
@@ -170,6 +143,8 @@ function canRunTwice(task: Task): boolean {
   return isInMesh && !ports.some(({ publishMode }) => publishMode === "host") && !keepsData(spec);
 }
 
-function serves(task: Task, node: Node | undefined): boolean {
-  return isRunning(task) && presenceOf(task, node) === "present";
+function canServeBesideSuccessor(task: Task, nodes: ReadonlyMap<string, Node>): boolean {
+  return (
+    canRunTwice(task) && task.status.state === "running" && presenceIn(nodes, task) === "present"
+  );
 }

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Mount, ServiceSpec, Task } from "../../../shared/cluster/objects.ts";
-import { isOver } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { hasEnded } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { SimulatedCluster } from "../testing/simulated-cluster.ts";
 
 const WAIT_MS = 30_000;
@@ -240,7 +240,7 @@ for (const fate of ["starting", "running"] as const) {
     await cluster.advance(WAIT_MS);
     await cluster.restart();
     await cluster.changeNode("n1", { state: "ready" });
-    const left = tasksOf(cluster).filter((task) => !isOver(task));
+    const left = tasksOf(cluster).filter((task) => !hasEnded(task));
     assert.deepEqual([tasksOf(cluster).length, left.map((task) => task.id)], [2, [id]]);
   });
 }

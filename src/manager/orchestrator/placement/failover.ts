@@ -12,11 +12,11 @@ import {
   isOriginal,
   makesHome,
 } from "../../../shared/cluster/tasks/failover.ts";
-import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isWanted, phaseOf } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { homesOf } from "../../local-volumes/task-place.ts";
 import { hasClaimOn } from "../../local-volumes/volume-claims.ts";
 import type { PlacementRules, ServiceContext } from "../service-context.ts";
-import { changedTasks, isRunning, slotsOf, withDesiredState } from "../slots/slots.ts";
+import { changedTasks, slotsOf, withDesiredState } from "../slots/slots.ts";
 
 /** Gives up tasks whose wait is over, and stops the replacements of tasks that have returned with their data. */
 export function failoverStep(
@@ -39,15 +39,16 @@ export function failoverStep(
 function noteHome(context: ServiceContext, task: Task): Task {
   if (task.slot === undefined || task.orchestration?.isAtHome === true) return task;
   const node = nodeOf(context, task);
-  const hasHome = isRunning(task)
-    ? makesHome(task)
-    : isWanted(task) && node !== undefined && hasClaimOn(node, task);
+  const hasHome =
+    task.status.state === "running"
+      ? makesHome(task)
+      : isWanted(task) && node !== undefined && hasClaimOn(node, task);
   return hasHome ? noted(task, { isAtHome: true }) : task;
 }
 
 function noteWait({ nodes, deadlines }: ServiceContext, task: Task): Task {
   const { slot, nodeID, desiredState, orchestration } = task;
-  if (slot === undefined || nodeID === undefined || (isOver(task) && !isWanted(task))) return task;
+  if (slot === undefined || nodeID === undefined || phaseOf(task) === "history") return task;
   if (presenceIn(nodes, task) !== "absent") {
     if (orchestration?.isGivenUp !== true) return task;
     const { isGivenUp: _isGivenUp, ...rest } = orchestration;
@@ -93,7 +94,7 @@ export function isRefusedAtHome({ deadlines }: ServiceContext, task: Task, node:
 }
 
 /** Whether the task keeps others out of its slot until its node returns. */
-export function isWaiting(context: ServiceContext, task: Task): boolean {
+export function awaitsItsNode(context: ServiceContext, task: Task): boolean {
   return awaitsNode(task, nodeOf(context, task));
 }
 

@@ -1,7 +1,7 @@
 /** Stops the tasks of a volume for the last copy of `weft volume move`. */
 import type { NodeID } from "../../../base/ids.ts";
-import { isTaskStateAtLeast, type Task } from "../../../shared/cluster/objects.ts";
-import { isOver } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import type { Task } from "../../../shared/cluster/objects.ts";
+import { isInPhase } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { freezeOf } from "../../local-volumes/move-marks.ts";
 import type { SlotContext } from "../service-context.ts";
 import type { SlotState } from "../slots/slot-state.ts";
@@ -13,8 +13,7 @@ export function frozenIn({ snapshot }: SlotContext, { wanted }: Slot): SlotState
       each.spec.containerSpec.mounts !== undefined &&
       each.slot !== undefined &&
       each.jobIteration === undefined &&
-      isTaskStateAtLeast(each.status.state, "assigned") &&
-      !isOver(each) &&
+      isInPhase(each, "starting", "running", "stopping") &&
       freezeOf(snapshot, each),
   );
   return task?.nodeID && { kind: "frozen", task, nodeID: task.nodeID };

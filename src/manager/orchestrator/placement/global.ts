@@ -10,7 +10,7 @@ import type {
   ServiceOnNodes,
   WantedSlots,
 } from "../service-context.ts";
-import { isSettled } from "../slots/restart-policy.ts";
+import { isEndedByPolicy } from "../slots/restart-policy.ts";
 import { slotsOf } from "../slots/slots.ts";
 import { isLastToServe } from "./drain-handover.ts";
 
@@ -20,11 +20,11 @@ import { isLastToServe } from "./drain-handover.ts";
  */
 export function globalRules(context: ServiceContext, tasks: readonly Task[]): PlacementRules {
   const nodeOf = (task: Task) => context.nodes.get(task.nodeID ?? "");
-  const mayStay = (task: Task) => isMeant(context, nodeOf(task));
+  const mayStay = (task: Task) => shouldHaveTask(context, nodeOf(task));
   const staying = tasks.filter((task) => isWanted(task) && mayStay(task));
   return {
     mustLeave: (task) => !mayStay(task) && !isLastToServe(context, task, staying),
-    mayReplace: (task) => isOpen(context, nodeOf(task)),
+    mayReplace: (task) => takesGlobalTask(context, nodeOf(task)),
   };
 }
 
@@ -32,26 +32,22 @@ export function globalRules(context: ServiceContext, tasks: readonly Task[]): Pl
 export function slotsOnNodes(context: ServiceContext, tasks: readonly Task[]): WantedSlots {
   const covered = new Set(
     slotsOf(tasks)
-      .filter((slot) => slot.wanted.length > 0 || isSettled(slot, context.service))
+      .filter((slot) => slot.wanted.length > 0 || isEndedByPolicy(slot, context.service))
       .map(({ slotOrNode }) => ("nodeID" in slotOrNode ? slotOrNode.nodeID : undefined)),
   );
   const vacancies = [...context.nodes.values()]
-    .filter((node) => isOpen(context, node) && !covered.has(node.id))
+    .filter((node) => takesGlobalTask(context, node) && !covered.has(node.id))
     .map(({ id }) => ({ nodeID: id }));
   return { kept: tasks, vacancies };
 }
 
-/** Whether an update may replace the node's task. */
-export function isOpen(context: ServiceOnNodes, node: Node | undefined): boolean {
-  return isEligible(context, node) && node?.spec.availability !== "pause";
-}
-
-function isEligible(context: ServiceOnNodes, node: Node | undefined): boolean {
-  return canHostTasks(node) && isMeant(context, node);
+/** Whether the node may get a new task of the service now. */
+export function takesGlobalTask(context: ServiceOnNodes, node: Node | undefined): boolean {
+  return canHostTasks(node) && shouldHaveTask(context, node) && node?.spec.availability !== "pause";
 }
 
 /** Whether the node should have a task, even if it is away. */
-function isMeant({ service }: ServiceOnNodes, node: Node | undefined): boolean {
+function shouldHaveTask({ service }: ServiceOnNodes, node: Node | undefined): boolean {
   const expressions = service.spec.taskTemplate.placement?.constraints;
   if (node === undefined || isDrainedOrGone(node)) return false;
   return meetsExpressions(expressions, node);

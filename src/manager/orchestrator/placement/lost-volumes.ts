@@ -2,11 +2,11 @@
 
 import { presenceIn } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Task, Volume, VolumeAttachment } from "../../../shared/cluster/objects.ts";
-import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isInPhase } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { allowsUse, volumeUseOf } from "../../../shared/cluster/volumes/volume-access.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { isDirty, type PlacementRules, type ServiceContext } from "../service-context.ts";
-import { isRunning, slotKeyOf } from "../slots/slots.ts";
+import { slotKeyOf } from "../slots/slots.ts";
 
 interface User {
   readonly task: Task;
@@ -24,7 +24,7 @@ export function withVolumes(
     const volume = snapshot.get("volume", attachment.id);
     if (volume === undefined) return false;
     if (volume.spec.availability === "drain") return true;
-    if (task.orchestration?.wasAway !== true || !isActive(context, task)) return false;
+    if (task.orchestration?.wasAway !== true || !usesItsVolumes(context, task)) return false;
     if (wasDetached(task, volume)) return true;
     users ??= usersByVolume(context, snapshot);
     const rivals = (users.get(volume.id) ?? []).filter((user) => isRival(context, task, user.task));
@@ -42,7 +42,7 @@ export function withVolumes(
 /** Whether the plugin took the volume from under the running task. Its mount stays broken if the volume comes back. */
 function wasDetached(task: Task, { publishStatus = [] }: Volume): boolean {
   const status = publishStatus.find(({ nodeID }) => nodeID === task.nodeID);
-  return isRunning(task) && status?.state !== "published";
+  return task.status.state === "running" && status?.state !== "published";
 }
 
 /** Whether the other task keeps a volume against the returned one. Its own replacement does so only in an update. */
@@ -55,11 +55,11 @@ function isRival(context: ServiceContext, returned: Task, other: Task): boolean 
 function usersByVolume(context: ServiceContext, snapshot: Snapshot) {
   const users = snapshot
     .list("task")
-    .filter((task) => task.volumes !== undefined && isActive(context, task))
+    .filter((task) => task.volumes !== undefined && usesItsVolumes(context, task))
     .flatMap((task) => task.volumes?.map((attachment): User => ({ task, attachment })) ?? []);
   return Map.groupBy(users, ({ attachment }) => attachment.id);
 }
 
-function isActive({ nodes }: ServiceContext, task: Task): boolean {
-  return isWanted(task) && !isOver(task) && presenceIn(nodes, task) !== "absent";
+function usesItsVolumes({ nodes }: ServiceContext, task: Task): boolean {
+  return isInPhase(task, "pending", "starting", "running") && presenceIn(nodes, task) !== "absent";
 }

@@ -2,25 +2,26 @@
 
 import { presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
+import { isServing } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { claimKeyOf, claimKeysOn, claimsMadeBy } from "../../local-volumes/volume-claims.ts";
 import type { PlacementRules, ServiceContext, WantedSlots } from "../service-context.ts";
-import { isSettled } from "../slots/restart-policy.ts";
-import { isServing, type Slot, slotsOf, withDesiredState } from "../slots/slots.ts";
-import { mayStay } from "./constraint-enforcer.ts";
-import { atAbsentHome, atHomeOf, isRefusedAtHome, isWaiting } from "./failover.ts";
+import { isEndedByPolicy } from "../slots/restart-policy.ts";
+import { type Slot, slotsOf, withDesiredState } from "../slots/slots.ts";
+import { stillFitsNode } from "./constraint-enforcer.ts";
+import { atAbsentHome, atHomeOf, awaitsItsNode, isRefusedAtHome } from "./failover.ts";
 
 /** A task leaves a node that is removed, down, drained or unsuitable, and another one takes its slot. */
 export function replicatedRules(context: ServiceContext): PlacementRules {
   const { nodes, service, tasksOfNode } = context;
   return {
     mustLeave: (task) => {
-      if (task.nodeID === undefined || isWaiting(context, task)) return false;
+      if (task.nodeID === undefined || awaitsItsNode(context, task)) return false;
       if (task.orchestration?.isDismissed === true) return true;
       const { nodeID } = task;
       const node = nodes.get(nodeID);
       if (node === undefined || presenceOf(task, node) !== "present") return true;
       if (node.spec.availability === "drain" || isRefusedAtHome(context, task, node)) return true;
-      return !mayStay(task, service, node, () => tasksOfNode(nodeID));
+      return !stillFitsNode(task, service, node, () => tasksOfNode(nodeID));
     },
     mayReplace: () => true,
   };
@@ -30,7 +31,9 @@ export function replicatedRules(context: ServiceContext): PlacementRules {
 export function slotsOfReplicas(context: ServiceContext, tasks: readonly Task[]): WantedSlots {
   const replicas = context.service.spec.mode.replicated?.replicas ?? 0;
   const slots = slotsOf(tasks);
-  const live = slots.filter((slot) => slot.wanted.length > 0 || isSettled(slot, context.service));
+  const live = slots.filter(
+    (slot) => slot.wanted.length > 0 || isEndedByPolicy(slot, context.service),
+  );
   const kept = live.length > replicas ? byWorth(context, live).slice(0, replicas) : live;
   const missing = missingSlots(kept, replicas - kept.length);
   const vacancies = missing.map((slot) => ({ slot }));
@@ -49,7 +52,7 @@ export function atEarlierHomes(
   added: readonly Task[],
 ): readonly Task[] {
   const waiting = new Map(
-    tasks.filter((task) => isWaiting(context, task)).map((task) => [task.slot, task]),
+    tasks.filter((task) => awaitsItsNode(context, task)).map((task) => [task.slot, task]),
   );
   return added.map((task) => atAbsentHome(context, atHomeOf(waiting.get(task.slot), task)));
 }

@@ -6,11 +6,11 @@
 
 import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
-import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isServing, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { BegunMove } from "../../store/queries/rebalancing.ts";
 import { isDirty, type PlacementRules, type ServiceContext } from "../service-context.ts";
 import { moved } from "../slots/new-tasks.ts";
-import { isOnTrial, isServing, withDesiredState } from "../slots/slots.ts";
+import { isOnTrial, withDesiredState } from "../slots/slots.ts";
 import { portsToAwait, REPORT_MS_MAX } from "../updates/awaited-ports.ts";
 import { proofOf } from "../updates/proof.ts";
 

@@ -8,11 +8,11 @@ import { canonicalHostPath } from "../../../base/disk/host-path.ts";
 import { presenceIn, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import { isTaskStateAtLeast, type Task } from "../../../shared/cluster/objects.ts";
 import { isShared, isWritable, keepsData } from "../../../shared/cluster/tasks/failover.ts";
-import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { hasEnded, isInPhase, phaseOf } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { followedVolumesOf, sourceOf } from "../../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../../store/store.ts";
 import type { ServiceContext } from "../service-context.ts";
-import { hasWaitedForStop } from "../slots/stop-wait.ts";
+import { hasWaitedForStop } from "../slots/starts.ts";
 
 /** A mount's data, and the node to which it belongs. */
 interface Storage {
@@ -42,7 +42,7 @@ export function guardStep(
     if (snapshot.get("task", task.id)?.desiredState === "running") return task;
     const writers = stoppingWritersBefore(snapshot, task);
     const mustWait =
-      writers.some((writer) => !hasWaited(context, task, writer.task)) ||
+      writers.some((writer) => !hasWaitedForWriter(context, task, writer.task)) ||
       mayMeetOriginal(context, snapshot, task);
     return mustWait ? { ...task, desiredState: "ready" } : task;
   });
@@ -54,11 +54,15 @@ function mayMeetOriginal({ nodes }: ServiceContext, snapshot: Snapshot, task: Ta
   if (!followedVolumesOf(task).some(({ isWritten }) => isWritten)) return false;
   return snapshot
     .tasksOfService(task.serviceID)
-    .some((old) => old.slot === task.slot && !isOver(old) && presenceIn(nodes, old) === "absent");
+    .some((old) => old.slot === task.slot && !hasEnded(old) && presenceIn(nodes, old) === "absent");
 }
 
 /** Only the time counts in which the task could have started. */
-function hasWaited({ deadlines, nodes }: ServiceContext, task: Task, other: Task): boolean {
+function hasWaitedForWriter(
+  { deadlines, nodes }: ServiceContext,
+  task: Task,
+  other: Task,
+): boolean {
   if (!isTaskStateAtLeast(task.status.state, "assigned") || presenceIn(nodes, task) === "absent")
     return false;
   return hasWaitedForStop(deadlines, task, other);
@@ -80,28 +84,28 @@ export function stoppingWritersBefore(snapshot: Snapshot, task: Task): readonly 
           (other) => !storage.isShared || presenceOf(other, node) === "present",
         ),
       )
-      .filter((other) => writesTo(other, storage) && !goesOn(snapshot, task, other, storage));
+      .filter((other) => writesTo(other, storage) && !keepsWriting(snapshot, task, other, storage));
     if (writers.length === 0 || sharesAlready(snapshot, task, storage)) return [];
     return writers.map((other) => ({ task: other, source: storage.source }));
   });
 }
 
 function writesTo(task: Task, storage: Storage): boolean {
-  return storagesOf(task).some((it) => it.isWritten && isSame(it, storage));
+  return storagesOf(task).some((it) => it.isWritten && isSameStorage(it, storage));
 }
 
 /** Whether another service continues to write, as in its update. The task runs beside that service in any case. */
-function goesOn(snapshot: Snapshot, task: Task, writer: Task, storage: Storage): boolean {
+function keepsWriting(snapshot: Snapshot, task: Task, writer: Task, storage: Storage): boolean {
   if (writer.serviceID === task.serviceID) return false;
   const written = { ...storage, nodeID: storage.isShared ? undefined : writer.nodeID };
   return snapshot
     .tasksOfService(writer.serviceID)
-    .some((next) => isWanted(next) && !isOver(next) && writesTo(next, written));
+    .some((next) => isInPhase(next, "pending", "starting", "running") && writesTo(next, written));
 }
 
 /**
  * Whether the task's service has run on the storage beside its other users. They then share it by design, and one's slow
- * stop must not keep the other down. `promoteStep` makes the tasks of one slot follow each other.
+ * stop must not keep the other down. `slots/starts.ts` makes the tasks of one slot follow each other.
  */
 function sharesAlready(snapshot: Snapshot, task: Task, storage: Storage): boolean {
   if (task.jobIteration !== undefined || task.nodeID === undefined) return false;
@@ -110,11 +114,11 @@ function sharesAlready(snapshot: Snapshot, task: Task, storage: Storage): boolea
     (status.state === "running" || status.containerStatus?.exitCode !== undefined);
   return snapshot
     .tasksOfService(task.serviceID)
-    .some((own) => hasRun(own) && storagesOf(own).some((it) => isSame(it, storage)));
+    .some((own) => hasRun(own) && storagesOf(own).some((it) => isSameStorage(it, storage)));
 }
 
 export function isStoppingWriter(task: Task): boolean {
-  return !isWanted(task) && !isOver(task) && hasMounts(task) && keepsData(task.spec);
+  return phaseOf(task) === "stopping" && hasMounts(task) && keepsData(task.spec);
 }
 
 /** Whether the task may be waiting for a stopping writer. */
@@ -142,6 +146,6 @@ const storagesOf = onceForEach((task: Task): readonly Storage[] =>
     })),
 );
 
-function isSame(a: Storage, b: Storage): boolean {
+function isSameStorage(a: Storage, b: Storage): boolean {
   return a.source === b.source && (a.nodeID ?? b.nodeID) === (b.nodeID ?? a.nodeID);
 }

@@ -5,7 +5,7 @@ import { Reconciler, type Startable } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
 import { CHANGES_PER_PASS } from "../../../base/time-budget.ts";
 import type { ContainerSpec, PayloadKind, Service, Task } from "../../../shared/cluster/objects.ts";
-import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { hasEnded, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   isCurrent,
   oldVersionsIn,
@@ -69,7 +69,7 @@ function releasedBy(change: Change): readonly ContainerSpec[] {
   }
   if (change.kind !== "task") return [];
   if (change.action === "remove") return containersOfTask(change.object);
-  return isOver(change.object) ? containersOfTask(change.old) : [];
+  return hasEnded(change.object) ? containersOfTask(change.old) : [];
 }
 
 function deleteUnused(tx: Transaction): void {
@@ -108,6 +108,6 @@ function containersOfService({ spec, previousSpec }: Service): readonly Containe
 function containersOfTask(task: Task): readonly ContainerSpec[] {
   const container = task.spec?.containerSpec;
   // The successor of a service's ended task may get the same spec (next-version.ts).
-  const isNeeded = !isOver(task) || (isWanted(task) && task.jobIteration === undefined);
+  const isNeeded = !hasEnded(task) || (isWanted(task) && task.jobIteration === undefined);
   return container === undefined || !isNeeded ? [] : [container];
 }

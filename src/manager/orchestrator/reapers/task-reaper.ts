@@ -10,7 +10,7 @@ import type { Logger } from "../../../base/logger.ts";
 import { CHANGES_PER_PASS, passBudget } from "../../../base/time-budget.ts";
 import { nodeStateOf, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import { isTerminal, isUnderWay, type Task } from "../../../shared/cluster/objects.ts";
-import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { hasEnded, isWanted, phaseOf } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { findCluster } from "../../store/queries/finders.ts";
 import { isRebalancingProgress } from "../../store/queries/rebalancing.ts";
 import type { Change, Snapshot, Store, StoreEvent } from "../../store/store.ts";
@@ -134,7 +134,7 @@ function mayBeSurplus(change: Extract<Change, { readonly kind: "task" }>): boole
   const { object } = change;
   if (change.action === "create") return !isWanted(object) || mayHavePredecessor(object);
   const { old } = change;
-  return object.desiredState !== old.desiredState || isOver(object) !== isOver(old);
+  return object.desiredState !== old.desiredState || hasEnded(object) !== hasEnded(old);
 }
 
 /** The first task of a replica has no origin. A job's may follow an earlier iteration, and a node's an earlier drain. */
@@ -149,7 +149,7 @@ function mayHavePredecessor({ orchestration, jobIteration, slot }: Task): boolea
 function planReaping(snapshot: Snapshot, serviceID: string, limit: number): readonly Task[] {
   const all = snapshot.tasksOfService(serviceID);
   const isRemoved = (task: Task) =>
-    task.desiredState === "remove" && (isOver(task) || isOrphan(snapshot, task));
+    task.desiredState === "remove" && (hasEnded(task) || isOrphan(snapshot, task));
   const removed = all.filter(isRemoved);
   const service = snapshot.get("service", serviceID);
   const updated = isUnderWay(service?.updateStatus) ? service : undefined;
@@ -158,11 +158,11 @@ function planReaping(snapshot: Snapshot, serviceID: string, limit: number): read
   for (const { tasks } of slotsOf(all).filter(isCrowded)) {
     const last = tasks.at(-1);
     // Keeps a slot's last task even if its node is gone. Without this record the slot would start again.
-    const isEnd = (task: Task) => task === last && task.slot !== undefined && isOver(task);
+    const isEnd = (task: Task) => task === last && task.slot !== undefined && hasEnded(task);
     const isLost = (task: Task) => isOrphan(snapshot, task) && !isEnd(task);
     // A task that was cancelled before it had a node never ran, so it is no history.
     const isCancelled = (task: Task) =>
-      task !== last && isOver(task) && !isTerminal(task.status.state);
+      task !== last && hasEnded(task) && !isTerminal(task.status.state);
     removed.push(...tasks.filter((task) => isLost(task) || isCancelled(task)));
     if (limit < 0) continue;
     const kept = tasks.filter((task) => !isLost(task) && !isCancelled(task));
@@ -176,7 +176,7 @@ function planReaping(snapshot: Snapshot, serviceID: string, limit: number): read
 function surplus(slot: readonly Task[], limit: number): readonly Task[] {
   const excess = slot.length - Math.max(1, limit);
   if (excess <= 0) return [];
-  const isHistory = (task: Task) => !isWanted(task) && isOver(task);
+  const isHistory = (task: Task) => phaseOf(task) === "history";
   return slot.slice(0, -1).filter(isHistory).slice(0, excess);
 }
 

@@ -5,14 +5,14 @@ import { nodeStateOf, presenceIn, presenceOf } from "../../../shared/cluster/nod
 import { isJob, isTerminal, type Task, type TaskState } from "../../../shared/cluster/objects.ts";
 import { isOneShot } from "../../../shared/cluster/services/one-shot.ts";
 import { isSameTemplate } from "../../../shared/cluster/tasks/task-dirty.ts";
-import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isHealthy, isWanted, phaseOf } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { handoverOf, lastToLeave } from "../placement/drain-handover.ts";
 import { isDirty, type ServiceContext, type SlotContext } from "../service-context.ts";
 import { nextVersionOf } from "../updates/next-version.ts";
 import { takesSlotSoon } from "../updates/takeover.ts";
-import { isDelayOver, policyOf, shouldRestart } from "./restart-policy.ts";
+import { isRestartDelayOver, policyOf, shouldRestart } from "./restart-policy.ts";
 import type { SlotState } from "./slot-state.ts";
-import { hasEnded, isCompleteJob, isStored, isWell, type Slot } from "./slots.ts";
+import { isCompleteJob, isStored, type Slot } from "./slots.ts";
 
 export function departureIn(context: SlotContext, slot: Slot): SlotState | undefined {
   let state: SlotState | undefined;
@@ -30,10 +30,14 @@ function departureOf(context: SlotContext, slot: Slot, task: Task): SlotState | 
   const { rules, nodes } = context;
   if (rules.mustLeave(task)) return leavingOf(context, slot, task);
   // A task that ended on an absent node is replaced when the node returns.
-  if (!hasEnded(task) || presenceIn(nodes, task) === "absent" || !isDelayOver(context, task))
+  if (
+    phaseOf(task) !== "exited" ||
+    presenceIn(nodes, task) === "absent" ||
+    !isRestartDelayOver(context, task)
+  )
     return undefined;
   const continues = (other: Task) =>
-    !hasEnded(other) && presenceIn(nodes, other) !== "absent" && !rules.mustLeave(other);
+    phaseOf(other) !== "exited" && presenceIn(nodes, other) !== "absent" && !rules.mustLeave(other);
   if (!rules.mayReplace(task) || substitutesFor(context, slot, task).some(continues))
     return unneeded(task);
   if (hasEndedWithNode(task)) return { kind: "rebooted", task };
@@ -43,7 +47,8 @@ function departureOf(context: SlotContext, slot: Slot, task: Task): SlotState | 
 function leavingOf(context: SlotContext, slot: Slot, task: Task): SlotState | undefined {
   const { rules, nodes } = context;
   if (keptServing(context).includes(task)) return undefined;
-  if (!rules.mayReplace(task)) return hasEnded(task) ? unneeded(task) : { kind: "closed", task };
+  if (!rules.mayReplace(task))
+    return phaseOf(task) === "exited" ? unneeded(task) : { kind: "closed", task };
   if (policyOf(task).condition === "none")
     return mayEndThere(context, task) ? undefined : unneeded(task);
   if (task.status.state === "complete" && isOneShot(task)) return unneeded(task);
@@ -53,7 +58,7 @@ function leavingOf(context: SlotContext, slot: Slot, task: Task): SlotState | un
   if (handover === "wait") return undefined;
   return handover === "stop"
     ? unneeded(task)
-    : { kind: handover === "begin" ? "leaving" : "evicted", task };
+    : { kind: handover === "start first" ? "leaving" : "evicted", task };
 }
 
 const keptServing = onceForEach((context: SlotContext) => [
@@ -73,7 +78,7 @@ function substitutesFor(context: SlotContext, slot: Slot, task: Task): readonly 
     if (!isDirty(context, other)) return takesSlotSoon(context, slot, other);
     // A write that changes no task still raises the revision.
     return (
-      other.specVersion.index <= next || isSameTemplate(other.spec, task.spec) || isWell(other)
+      other.specVersion.index <= next || isSameTemplate(other.spec, task.spec) || isHealthy(other)
     );
   });
 }
@@ -97,7 +102,7 @@ function hasEndedWithNode(task: Task): boolean {
  */
 function mayEndThere({ nodes, service }: ServiceContext, task: Task): boolean {
   const node = nodes.get(task.nodeID ?? "");
-  if (hasEnded(task) || node === undefined) return false;
+  if (phaseOf(task) === "exited" || node === undefined) return false;
   switch (presenceOf(task, node)) {
     case "present":
       return isJob(service.spec) || nodeStateOf(node).kind === "Engine away";
@@ -114,4 +119,21 @@ function endOfReplacement({ tasks }: Slot): TaskState | undefined {
   if (last === undefined || isWanted(last) || shouldRestart(last)) return undefined;
   const { state } = last.status;
   return isTerminal(state) && state !== "shutdown" ? state : undefined;
+}
+
+/** Finds waiting and stopped successors of a one-shot task that has completed on its absent node. The slot then ends with that task. */
+export function repetitionIn(context: ServiceContext, { tasks }: Slot): SlotState | undefined {
+  const at = tasks.findLastIndex((task) => !isIdleSuccessor(task));
+  const last = tasks[at];
+  // A new task has no ports yet, so only its predecessor shows whether it is a server.
+  if (at === tasks.length - 1 || last?.status.state !== "complete" || !isOneShot(last))
+    return undefined;
+  const isDone = last.jobIteration !== undefined || !isDirty(context, last);
+  return isDone ? { kind: "repeating", tasks: tasks.slice(at + 1) } : undefined;
+}
+
+function isIdleSuccessor(task: Task): boolean {
+  const { desiredState, status, orchestration } = task;
+  if (orchestration?.origin !== "move" || status.state === "complete") return false;
+  return desiredState !== "running" && isOneShot(task);
 }

@@ -9,12 +9,12 @@ import {
   type Task,
 } from "../../../shared/cluster/objects.ts";
 import { isSameTemplate } from "../../../shared/cluster/tasks/task-dirty.ts";
-import { isSucceededSoon } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { restartsSoon } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { ServiceContext, SlotOrNode } from "../service-context.ts";
 import { keptPorts } from "../updates/awaited-ports.ts";
 import { nextVersionOf, type Occasion } from "../updates/next-version.ts";
 import { countsAfter, dueMsOf, keptCounts } from "./restart-counts.ts";
-import { isDelayOver, policyOf, restartDelayMsOf } from "./restart-policy.ts";
+import { isRestartDelayOver, policyOf, restartDelayMsOf } from "./restart-policy.ts";
 import type { Slot } from "./slots.ts";
 
 interface NewTaskInit {
@@ -83,7 +83,7 @@ export function restarted(
     ...keptPorts(predecessor),
     // More recorded attempts would not change the result.
     ...defined({ restarts: maxAttempts > 0 ? attempts.slice(-maxAttempts) : undefined }),
-    ...present({ isAwaited: isSucceededSoon(predecessor) }),
+    ...present({ isAwaited: restartsSoon(predecessor) }),
   };
   return { ...task, orchestration };
 }
@@ -91,7 +91,7 @@ export function restarted(
 /** Clients also continue to wait if the task that they wait for moves before it has run. */
 function isAwaitedAfter(task: Task): boolean {
   const hasRun = isTaskStateAtLeast(task.status.state, "running");
-  return hasRun ? isSucceededSoon(task) : task.orchestration?.isAwaited === true;
+  return hasRun ? restartsSoon(task) : task.orchestration?.isAwaited === true;
 }
 
 /** The successor of a task that has to leave its node. This does not count as an attempt. */
@@ -104,7 +104,7 @@ export function moved(
   const task = newTask(context, slotOrNode, { kind: "successor", predecessor }, { desiredState });
   // An incomplete delay starts again, since the clock may have changed and the rest is unknown.
   const delayMs = dueMsOf(predecessor) - Date.parse(predecessor.createdAt);
-  const notBefore = isDelayOver(context, predecessor)
+  const notBefore = isRestartDelayOver(context, predecessor)
     ? undefined
     : new Date(context.deadlines.nowMs + delayMs).toISOString();
   const orchestration: Orchestration = {

@@ -7,13 +7,12 @@ import { assert, unreachable } from "../../../base/assert.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
 import { isOneShot } from "../../../shared/cluster/services/one-shot.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { repetitionIn } from "../jobs/one-shot-successors.ts";
 import { atHomeOf } from "../placement/failover.ts";
 import { atSource, frozenIn } from "../placement/frozen-volumes.ts";
 import { NEW_TASKS_MAX, type SlotContext } from "../service-context.ts";
 import { duplicatesIn, takeoverIn } from "../updates/takeover.ts";
-import { idleTasksOf, outdatedIn, replacementIn } from "../updates/turns.ts";
-import { departureIn } from "./departures.ts";
+import { outdatedIn, replacementIn, stoppedAtTurn } from "../updates/turns.ts";
+import { departureIn, repetitionIn } from "./departures.ts";
 import { moved, restarted } from "./new-tasks.ts";
 import { withoutAttempts } from "./restart-counts.ts";
 import type { Limits, SlotState } from "./slot-state.ts";
@@ -58,7 +57,7 @@ function actionFor(context: SlotContext, slot: Slot, state: SlotState): readonly
     case "repeating":
       return state.tasks.map((task) => ({ ...task, desiredState: "remove" }));
     case "outdated":
-      return [...idleTasksOf(context, slot).map(stopped), replacementIn(context, slot)];
+      return [...stoppedAtTurn(context, slot).map(stopped), replacementIn(context, slot)];
     case "startable":
       return [{ ...state.task, desiredState: "running" }];
     default:

@@ -3,7 +3,7 @@
 import { millisecondsOf } from "../../../base/text/duration.ts";
 import type { RestartPolicy, Service, Task } from "../../../shared/cluster/objects.ts";
 import { DEFAULT_RESTART_DELAY_MS } from "../../../shared/cluster/services/service-defaults.ts";
-import { isSucceededAtOnce } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { restartsAtOnce } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { ServiceContext } from "../service-context.ts";
 import type { Slot } from "./slots.ts";
 
@@ -23,7 +23,7 @@ export function shouldRestart(task: Task): boolean {
 }
 
 /** Whether the slot has ended by its policy: no task runs, and none should follow. */
-export function isSettled({ tasks, wanted }: Slot, service: Service): boolean {
+export function isEndedByPolicy({ tasks, wanted }: Slot, service: Service): boolean {
   const last = tasks.at(-1);
   if (wanted.length > 0 || last === undefined) return false;
   // A rollback restarts slots that ended before it.
@@ -33,7 +33,7 @@ export function isSettled({ tasks, wanted }: Slot, service: Service): boolean {
 }
 
 /** Whether the delay after a failure is over. */
-export function isDelayOver({ deadlines }: ServiceContext, task: Task): boolean {
+export function isRestartDelayOver({ deadlines }: ServiceContext, task: Task): boolean {
   const notBefore = task.orchestration?.notBefore;
   if (notBefore === undefined) return true;
   const createdMs = Date.parse(task.createdAt);
@@ -41,7 +41,7 @@ export function isDelayOver({ deadlines }: ServiceContext, task: Task): boolean 
 }
 
 export function restartDelayMsOf(task: Task): number {
-  if (isSucceededAtOnce(task)) return 0;
+  if (restartsAtOnce(task)) return 0;
   const { delay } = policyOf(task);
   return delay === undefined ? DEFAULT_RESTART_DELAY_MS : millisecondsOf(delay);
 }

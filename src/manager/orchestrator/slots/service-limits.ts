@@ -3,18 +3,19 @@
 import { presenceIn } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
 import { parallelismOf } from "../../../shared/cluster/services/update-config.ts";
+import { isInPhase, isServing } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   isDirty,
   isHeldPrepared,
   type ServiceContext,
   type SlotContext,
 } from "../service-context.ts";
-import { isOverdue } from "../updates/awaited-ports.ts";
+import { hasMissedPorts } from "../updates/awaited-ports.ts";
 import { lacksRoom } from "../updates/missing-room.ts";
 import { nextVersionOf } from "../updates/next-version.ts";
-import { isDelayOver } from "./restart-policy.ts";
+import { isRestartDelayOver } from "./restart-policy.ts";
 import type { Limits } from "./slot-state.ts";
-import { isComing, isServing, type Slot, slotsOf } from "./slots.ts";
+import { type Slot, slotsOf } from "./slots.ts";
 
 /** `turns` is the number of outdated slots that may get the latest version in this plan. */
 export function limitsOf(context: SlotContext, turns: number): Limits {
@@ -30,7 +31,7 @@ export function limitsOf(context: SlotContext, turns: number): Limits {
     if (state.kind !== "obstructing") return true;
     // Many replacements may become ready together, as when a registry returns.
     gapsLeft ??=
-      parallelismOf(service) - slotsOf(tasks).filter((slot) => isBetween(context, slot)).length;
+      parallelismOf(service) - slotsOf(tasks).filter((slot) => hasGap(context, slot)).length;
     return gapsLeft-- > 0;
   };
 }
@@ -46,14 +47,14 @@ function bringsLatestVersion(context: ServiceContext, predecessor: Task): boolea
  * Whether no task of the slot serves, and one is on its way. Slots with a failed replacement do not count,
  * because they could delay the update for ever.
  */
-function isBetween(context: ServiceContext, { tasks, wanted }: Slot): boolean {
+function hasGap(context: ServiceContext, { tasks, wanted }: Slot): boolean {
   if (wanted.some((task) => isServing(task, context.nodes))) return false;
-  const hasFailed = (task: Task) => task.status.state === "failed" || isOverdue(task);
+  const hasFailed = (task: Task) => task.status.state === "failed" || hasMissedPorts(task);
   if (tasks.some((task) => hasFailed(task) && !isDirty(context, task))) return false;
   const isStarting = (task: Task) =>
-    isComing(task) &&
+    isInPhase(task, "pending", "starting") &&
     presenceIn(context.nodes, task) !== "absent" &&
-    isDelayOver(context, task) &&
+    isRestartDelayOver(context, task) &&
     !lacksRoom(context, task);
   return wanted.some(isStarting);
 }

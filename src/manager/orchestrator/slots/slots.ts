@@ -2,17 +2,9 @@
 
 import { assert } from "../../../base/assert.ts";
 import { onceForEach } from "../../../base/data/memo.ts";
-import { nodeStateOf, presenceIn, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
-import {
-  isTaskStateAtLeast,
-  isTerminal,
-  type Node,
-  type Task,
-  type TaskState,
-} from "../../../shared/cluster/objects.ts";
+import type { Task, TaskState } from "../../../shared/cluster/objects.ts";
 import { canaryPercentOf } from "../../../shared/cluster/services/canary.ts";
-import { keepsData } from "../../../shared/cluster/tasks/failover.ts";
-import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { SlotOrNode } from "../service-context.ts";
 
 export interface Slot {
@@ -73,51 +65,6 @@ export function byAge(a: Task, b: Task): number {
     Date.parse(a.createdAt) - Date.parse(b.createdAt) ||
     Number(isWanted(a)) - Number(isWanted(b))
   );
-}
-
-/** Whether no task has to wait for this one's end: it has stopped, or its node will not report that. */
-export function hasStopped(task: Task, nodes: ReadonlyMap<string, Node>): boolean {
-  if (isOver(task)) return true;
-  if (task.nodeID === undefined) return false;
-  const node = nodes.get(task.nodeID);
-  if (presenceOf(task, node) !== "present") return true;
-  switch (nodeStateOf(node).kind) {
-    case "ready":
-    case "never connected":
-    case "reconnecting":
-      return false;
-    case "daemon away":
-      return !keepsData(task.spec);
-    case "Engine away":
-    case "unreachable":
-    case "left":
-    case "removed":
-      return true;
-  }
-}
-
-export function isRunning({ status }: Task): boolean {
-  return status.state === "running";
-}
-
-/** Whether the task runs and is not unhealthy. */
-export function isWell(task: Task): boolean {
-  return isRunning(task) && task.status.unhealthy !== true;
-}
-
-/** Whether clients reach the task: it is healthy, and its node is reachable. */
-export function isServing(task: Task, nodes: ReadonlyMap<string, Node>): boolean {
-  return isWell(task) && presenceIn(nodes, task) !== "absent";
-}
-
-/** Whether the task ended by itself while it should have run. */
-export function hasEnded(task: Task): boolean {
-  return isWanted(task) && isTerminal(task.status.state);
-}
-
-/** Whether the task should run, and has not got that far. */
-export function isComing(task: Task): boolean {
-  return isWanted(task) && !isTaskStateAtLeast(task.status.state, "running");
 }
 
 /** A job's complete task keeps its desired state, and has no successor. */

@@ -7,31 +7,27 @@ import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import type { Service, Task } from "../../../shared/cluster/objects.ts";
 import { isScheduled } from "../../../shared/cluster/services/schedule.ts";
 import { serviceMeant, stackOf } from "../../../shared/cluster/services/start-order.ts";
-import { isDeferred, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isDeferred, isInPhase, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { Snapshot } from "../../store/store.ts";
-import {
-  type Deadlines,
-  isDirty,
-  isHeldPrepared,
-  type ServiceContext,
-  type Step,
-} from "../service-context.ts";
-import { isComing, slotKeyOf, withDesiredState } from "../slots/slots.ts";
+import type { Deadlines } from "../delays.ts";
+import { isDirty, isHeldPrepared, type ServiceContext, type Step } from "../service-context.ts";
+import { slotKeyOf, withDesiredState } from "../slots/slots.ts";
 import { isOfPresentSpec, unmetDependencies } from "./dependencies.ts";
 
 /** A deployment counts as written when no service of its stack has changed for this long. */
 const STACK_QUIET_MS = 5_000;
 
 /** Whether the service's new tasks and its update have to wait. */
-export function mustWait(snapshot: Snapshot, service: Service, deadlines: Deadlines): boolean {
-  if (LABELS.after.of(service.spec.labels).length === 0 || isRollingBack(service)) return false;
+export function awaitsDependencies(
+  snapshot: Snapshot,
+  service: Service,
+  deadlines: Deadlines,
+): boolean {
+  if (LABELS.after.of(service.spec.labels).length === 0) return false;
+  // A rollback does not wait, because a failed dependency is a common reason for it.
+  if (service.updateStatus?.state === "rollback_started") return false;
   if (unmetDependencies(snapshot, service.spec).length > 0) return true;
   return mayBeDeploying(snapshot, service, deadlines);
-}
-
-/** A rollback does not wait, because a failed dependency is a common reason for it. */
-function isRollingBack({ updateStatus }: Service): boolean {
-  return updateStatus?.state === "rollback_started";
 }
 
 /**
@@ -59,7 +55,8 @@ function mayBeDeploying(snapshot: Snapshot, service: Service, deadlines: Deadlin
 /** Removes the tasks of an earlier spec that wait for `weft.after` or a hold, so that this spec never starts. */
 export const discardStep: Step = (context, tasks) => {
   const isHeld = isHeldPrepared(context.service);
-  const waits = (task: Task) => isDeferred(task) || (isHeld && isComing(task));
+  const waits = (task: Task) =>
+    isDeferred(task) || (isHeld && isInPhase(task, "pending", "starting"));
   const outdated = tasks.filter((task) => waits(task) && isDirty(context, task));
   return withDesiredState(tasks, new Set(outdated), "remove");
 };
@@ -70,7 +67,8 @@ export function deferStep(
   before: readonly Task[],
   planned: readonly Task[],
 ): readonly Task[] {
-  if (!context.mustWait) return planned.some(isDeferred) ? planned.map(released) : planned;
+  if (!context.awaitsDependencies)
+    return planned.some(isDeferred) ? planned.map(released) : planned;
   const deferredSlots = new Set(before.filter(isDeferred).map(slotKeyOf));
   return planned.map((task) => {
     const { version, orchestration } = task;

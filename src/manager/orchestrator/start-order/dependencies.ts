@@ -10,10 +10,10 @@ import {
 } from "../../../shared/cluster/objects.ts";
 import { fullNames, serviceMeant } from "../../../shared/cluster/services/start-order.ts";
 import { isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
-import { isDeferred, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isDeferred, isHealthy, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { Snapshot } from "../../store/store.ts";
-import { isSettled } from "../slots/restart-policy.ts";
-import { isWell, type Slot, slotsOf } from "../slots/slots.ts";
+import { isEndedByPolicy } from "../slots/restart-policy.ts";
+import { type Slot, slotsOf } from "../slots/slots.ts";
 
 /** A service that is not ready for those that start after it. */
 export type Unmet =
@@ -55,12 +55,12 @@ function stateOf(snapshot: Snapshot, service: Service) {
     .filter((task) => isOfPresentSpec(snapshot, service, task));
   const mustComplete = isJob(service.spec) || taskTemplate.restartPolicy?.condition === "none";
   const serves = (task: Task) =>
-    isWanted(task) && isWell(task) && presenceOf(task, nodeOf(task)) !== "absent";
+    isWanted(task) && isHealthy(task) && presenceOf(task, nodeOf(task)) !== "absent";
   if (!mustComplete && tasks.some(serves)) return "ready";
 
   const isComplete = (slot: Slot) =>
     slot.tasks.at(-1)?.status.state === "complete" &&
-    (isJob(service.spec) || isSettled(slot, service));
+    (isJob(service.spec) || isEndedByPolicy(slot, service));
   // A global service owes no task to a node that is away or drained.
   const slots = slotsOf(tasks).filter(
     (slot) =>
@@ -69,7 +69,7 @@ function stateOf(snapshot: Snapshot, service: Service) {
   const total =
     mode.replicated?.replicas ?? mode.replicatedJob?.totalCompletions ?? Math.max(1, slots.length);
   if (slots.filter(isComplete).length >= total) return "ready";
-  if (slots.some((slot) => !isComplete(slot) && isSettled(slot, service))) return "failed";
+  if (slots.some((slot) => !isComplete(slot) && isEndedByPolicy(slot, service))) return "failed";
   return mustComplete ? "incomplete" : "not-running";
 }
 

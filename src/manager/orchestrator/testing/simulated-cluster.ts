@@ -23,7 +23,7 @@ import {
 } from "../../../shared/cluster/objects.ts";
 import { commonRanges } from "../../../shared/cluster/ports/port-ranges.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
-import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { hasEnded, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   makeCluster,
   makeNetwork,
@@ -190,7 +190,7 @@ export class SimulatedCluster {
   ): Promise<Snapshot> {
     await this.store.update((tx) => {
       const task = tx.get("task", id);
-      if (task === undefined || isOver(task)) return;
+      if (task === undefined || hasEnded(task)) return;
       tx.put("task", { ...task, status: { ...task.status, ...how, state, message: "ended" } });
     });
     return this.settle();
@@ -305,7 +305,7 @@ function checkChange(change: Change): void {
 }
 
 function checkSnapshot(snapshot: Snapshot): void {
-  const present = snapshot.list("task").filter((task) => !isOver(task));
+  const present = snapshot.list("task").filter((task) => !hasEnded(task));
   const addresses = present.flatMap(({ networksAttachments }) =>
     networksAttachments.flatMap((attachment) => attachment.addresses),
   );

@@ -18,9 +18,9 @@ import {
 import { commonRanges, portCount } from "../../../shared/cluster/ports/port-ranges.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
 import { configOf } from "../../../shared/cluster/services/update-config.ts";
-import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isHealthy, isServing, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { ServiceContext } from "../service-context.ts";
-import { changedTasks, isRunning, isServing, isWell } from "../slots/slots.ts";
+import { changedTasks } from "../slots/slots.ts";
 
 /** The shortest wait for a task that listens elsewhere. It may have opened a port for metrics or debugging first. */
 const ELSEWHERE_MS = 30_000;
@@ -46,7 +46,7 @@ export function portsToAwait(
   if (configOf(service).failureAction === "continue") return {};
   const wanted = tasks.filter(isWanted);
   const known = wanted
-    .filter((task) => isWell(task) && !isLacking(task))
+    .filter((task) => isHealthy(task) && !lacksAwaitedPort(task))
     .flatMap(({ status }) => status.findings?.listening ?? []);
   if (known.length === 0) return keptPorts(wanted.find((task) => task.orchestration?.awaitedPorts));
   const ports = known.map(permanentPorts).reduce(commonRanges);
@@ -75,27 +75,31 @@ export function keptPorts(task: Task | undefined): Pick<Orchestration, "awaitedP
 export function noteAwaitedPorts(context: ServiceContext, tasks: readonly Task[]): readonly Task[] {
   const isUnchecked = configOf(context.service).failureAction === "continue";
   const serves = (task: Task) =>
-    isWanted(task) && isServing(task, context.nodes) && !isLacking(task);
+    isWanted(task) && isServing(task, context.nodes) && !lacksAwaitedPort(task);
   let isServed: boolean | undefined;
   return changedTasks(tasks, (task) => {
     if (task.orchestration?.awaitedPorts === undefined || !isWanted(task)) return task;
     const { awaitedPorts: before, ...orchestration } = task.orchestration;
-    if (isUnchecked || (isRunning(task) && !isLacking(task))) return { ...task, orchestration };
-    if (!isLacking(task)) return task;
+    if (isUnchecked || (task.status.state === "running" && !lacksAwaitedPort(task)))
+      return { ...task, orchestration };
+    if (!lacksAwaitedPort(task)) return task;
     isServed ??= tasks.some(serves);
     const lackingSince = before.lackingSince ?? context.deadlines.now;
     const awaitedPorts: AwaitedPorts = {
       ...before,
       lackingSince,
       // Its other ports are better than none.
-      ...present({ mayRun: !isServed, isOverdue: isWaitOver(context, task, before, lackingSince) }),
+      ...present({
+        mayRun: !isServed,
+        isOverdue: hasPortWaitTimedOut(context, task, before, lackingSince),
+      }),
     };
     if (sameValue(awaitedPorts, before)) return task;
     return { ...task, orchestration: { ...orchestration, awaitedPorts } };
   });
 }
 
-function isWaitOver(
+function hasPortWaitTimedOut(
   { service, nodes, deadlines }: ServiceContext,
   task: Task,
   awaited: AwaitedPorts,
@@ -137,13 +141,13 @@ function lackedPorts({ orchestration, status }: Task): readonly PortRange[] {
 }
 
 /** Whether the task is alive and lacks an awaited port. */
-export function isLacking(task: Task): boolean {
+export function lacksAwaitedPort(task: Task): boolean {
   const isAwaited = task.orchestration?.awaitedPorts !== undefined;
   return isAwaited && !isTerminal(task.status.state) && lackedPorts(task).length > 0;
 }
 
 /** Whether the task has failed its update. It is not stopped, and may still begin to listen. */
-export function isOverdue({ orchestration }: Task): boolean {
+export function hasMissedPorts({ orchestration }: Task): boolean {
   return orchestration?.awaitedPorts?.isOverdue === true;
 }
 

@@ -11,9 +11,9 @@ import {
   canaryWaitOf,
 } from "../../../shared/cluster/services/canary.ts";
 import { configOf } from "../../../shared/cluster/services/update-config.ts";
-import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { isWaiting } from "../placement/failover.ts";
-import { isOpen } from "../placement/global.ts";
+import { isServing, isWanted, phaseOf } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { awaitsItsNode } from "../placement/failover.ts";
+import { takesGlobalTask } from "../placement/global.ts";
 import {
   isDirty,
   isHeldPrepared,
@@ -24,17 +24,8 @@ import {
 } from "../service-context.ts";
 import { newTask, restarted } from "../slots/new-tasks.ts";
 import { hasFailed } from "../slots/restart-counts.ts";
-import { isDelayOver, shouldRestart } from "../slots/restart-policy.ts";
-import {
-  byAge,
-  changedTasks,
-  hasEnded,
-  isCanary,
-  isServing,
-  type Slot,
-  slotsOf,
-  stopped,
-} from "../slots/slots.ts";
+import { isRestartDelayOver, shouldRestart } from "../slots/restart-policy.ts";
+import { byAge, changedTasks, isCanary, type Slot, slotsOf, stopped } from "../slots/slots.ts";
 import { portsToAwait } from "./awaited-ports.ts";
 import { proofOf } from "./proof.ts";
 import { afterFailure, begun } from "./update-status.ts";
@@ -95,8 +86,8 @@ function hasFailedEarly(context: ServiceContext, task: Task): boolean {
 /** A canary needs no handover, because the stable tasks take its share. */
 function mayContinue(context: ServiceContext, task: Task, { mustLeave }: PlacementRules): boolean {
   if (!hasTasks(context.service) || isDirty(context, task) || mustLeave(task)) return false;
-  if (hasEnded(task)) return !isDelayOver(context, task);
-  return presenceIn(context.nodes, task) !== "absent" || isWaiting(context, task);
+  if (phaseOf(task) === "exited") return !isRestartDelayOver(context, task);
+  return presenceIn(context.nodes, task) !== "absent" || awaitsItsNode(context, task);
 }
 
 function hasTasks(service: Service): boolean {
@@ -112,11 +103,11 @@ function nextCanary(
   if (!hasTasks(context.service)) return undefined;
   const last = known.toSorted(byAge).at(-1);
   const isOwn = last !== undefined && !isDirty(context, last);
-  if (context.mustWait && !isOwn) return undefined;
+  if (context.awaitsDependencies && !isOwn) return undefined;
   const slotOrNode = slotFor(context, stable);
   if (slotOrNode === undefined) return undefined;
   const awaited = portsToAwait(context, stable);
-  const hasJustFailed = isOwn && hasEnded(last) && hasFailedEarly(context, last);
+  const hasJustFailed = isOwn && phaseOf(last) === "exited" && hasFailedEarly(context, last);
   const isSameAttempt = last?.specVersion.index === context.service.specVersion.index;
   if (isSameAttempt && (hasJustFailed || hasFailed(last)) && !shouldRestart(last)) return undefined;
   if (hasJustFailed) return restarted(context, last, { slotOrNode });
@@ -133,19 +124,19 @@ function slotFor(context: ServiceContext, stable: readonly Task[]): SlotOrNode |
   const { nodes, service } = context;
   const slots = slotsOf(stable).filter(({ slotOrNode, tasks }) =>
     "nodeID" in slotOrNode
-      ? isOpen(context, nodes.get(slotOrNode.nodeID))
-      : !tasks.some((task) => isWaiting(context, task)),
+      ? takesGlobalTask(context, nodes.get(slotOrNode.nodeID))
+      : !tasks.some((task) => awaitsItsNode(context, task)),
   );
   const isNext = ({ wanted }: Slot) =>
     wanted.some((task) => isServing(task, nodes) && isDirty(context, task));
   const slot = slots.find(isNext) ?? slots[0];
   if (slot !== undefined || service.spec.mode.global === undefined) return slot?.slotOrNode;
-  const node = [...nodes.values()].find((each) => isOpen(context, each));
+  const node = [...nodes.values()].find((each) => takesGlobalTask(context, each));
   return node && { nodeID: node.id };
 }
 
 function started(context: ServiceContext, task: Task): Task {
-  const isDue = task.desiredState === "ready" && isDelayOver(context, task);
+  const isDue = task.desiredState === "ready" && isRestartDelayOver(context, task);
   return isDue ? { ...task, desiredState: "running" } : task;
 }
 

@@ -8,7 +8,7 @@ import type { CanaryWait } from "../../../shared/cluster/services/canary.ts";
 import { isOneShot } from "../../../shared/cluster/services/one-shot.ts";
 import { keepsData } from "../../../shared/cluster/tasks/failover.ts";
 import { differenceOf, isSameTemplate } from "../../../shared/cluster/tasks/task-dirty.ts";
-import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isHealthy, isServing, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { missingPayload } from "../../store/queries/payload-versions.ts";
 import { missingNetwork } from "../../store/queries/service-networks.ts";
 import {
@@ -18,7 +18,7 @@ import {
   type SlotOrNode,
 } from "../service-context.ts";
 import { failuresBefore, hasFailed } from "../slots/restart-counts.ts";
-import { byAge, isServing, isWell } from "../slots/slots.ts";
+import { byAge } from "../slots/slots.ts";
 import { needsSpareNodes } from "./pace.ts";
 import { isSteady } from "./proof.ts";
 
@@ -43,16 +43,16 @@ const CRASH_LOOP_FAILURES = 3;
  * 4. An earlier version that cannot start any more, as without its secret, gives way to the latest one.
  */
 export function nextVersionOf(context: ServiceContext, occasion: Occasion): TaskVersion {
-  const { service, mustWait } = context;
+  const { service, awaitsDependencies } = context;
   const latest = { spec: service.spec.taskTemplate, specVersion: service.specVersion };
   if (occasion.kind === "turn" || isJob(service.spec) || isHeldPrepared(service)) return latest;
-  if (!mustWait && !isUnfinished(service.updateStatus)) return latest;
+  if (!awaitsDependencies && !isUnfinished(service.updateStatus)) return latest;
   const earlier =
     occasion.kind === "successor"
       ? keptVersion(context, occasion.predecessor)
       : stableVersion(context, occasion.slotOrNode);
   // The latest version must not start before the services in `weft.after`, even if no other one can.
-  if (earlier === undefined || !(mustWait || canStart(context, earlier))) return latest;
+  if (earlier === undefined || !(awaitsDependencies || canStart(context, earlier))) return latest;
   const { spec, specVersion } = earlier;
   const endpoint = differenceOf(latest.spec, spec) === "container" ? earlier.endpoint : undefined;
   return { spec, specVersion, ...defined({ endpoint }) };
@@ -75,9 +75,9 @@ function isStableService({ snapshot, service }: ServiceContext): boolean {
 }
 
 function keptVersion(context: ServiceContext, task: Task): TaskVersion | undefined {
-  const { service, deadlines, mustWait } = context;
+  const { service, deadlines, awaitsDependencies } = context;
   if (!isDirty(context, task)) return undefined;
-  if (mustWait || isWell(task)) return task;
+  if (awaitsDependencies || isHealthy(task)) return task;
   if (service.updateStatus?.state === "rollback_started") return undefined;
   const isLooping =
     hasFailed(task) && failuresBefore(task, deadlines.nowMs) + 1 >= CRASH_LOOP_FAILURES;
@@ -85,10 +85,11 @@ function keptVersion(context: ServiceContext, task: Task): TaskVersion | undefin
 }
 
 function stableVersion(context: ServiceContext, slotOrNode: SlotOrNode): TaskVersion | undefined {
-  const { service, nodes, mustWait } = context;
+  const { service, nodes, awaitsDependencies } = context;
   const spec = service.spec.taskTemplate;
   // A deferred task starts later. A one-shot task would repeat the work of the earlier version.
-  if (mustWait || isOneShot({ spec, ...defined({ endpoint: service.endpoint }) })) return undefined;
+  if (awaitsDependencies || isOneShot({ spec, ...defined({ endpoint: service.endpoint }) }))
+    return undefined;
   if (keepsData(spec) && mayHaveNewerData(context, slotOrNode)) return undefined;
   // The slot has waited until all others were updated. Its own replacement would find no node.
   if (needsSpareNodes(service)) return undefined;

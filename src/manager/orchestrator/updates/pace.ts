@@ -9,14 +9,18 @@ import {
   parallelismOf,
 } from "../../../shared/cluster/services/update-config.ts";
 import { isSameTemplate } from "../../../shared/cluster/tasks/task-dirty.ts";
-import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import {
+  isInPhase,
+  isServing,
+  isWanted,
+  replacesServingTask,
+} from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { holdsRoom } from "../../scheduler/node-info.ts";
-import { isRefused } from "../placement/drain-handover.ts";
-import { isWaiting } from "../placement/failover.ts";
+import { awaitsItsNode } from "../placement/failover.ts";
 import { isDirty, type ServiceContext } from "../service-context.ts";
 import { policyOf } from "../slots/restart-policy.ts";
-import { isComing, isServing, type Slot } from "../slots/slots.ts";
-import { lacksRoom } from "./missing-room.ts";
+import type { Slot } from "../slots/slots.ts";
+import { isRefused, lacksRoom } from "./missing-room.ts";
 import type { Proof } from "./proof.ts";
 
 export interface JudgedSlot {
@@ -26,8 +30,8 @@ export interface JudgedSlot {
 
 /** The parallelism, less the slots whose turn is not over. */
 export function freeTurns(context: ServiceContext, judged: readonly JudgedSlot[]): number {
-  if (context.mustWait) return 0;
-  const resting = judged.filter(({ proof }) => isResting(context, proof));
+  if (context.awaitsDependencies) return 0;
+  const resting = judged.filter(({ proof }) => isInUpdateDelay(context, proof));
   return parallelismOf(context.service) - awaitedTasks(context, judged).length - resting.length;
 }
 
@@ -39,7 +43,7 @@ function awaitedIn(context: ServiceContext, { slot, proof }: JudgedSlot): Task |
     return isAbsent(proof.task) && staysAbsent(context, proof.task) ? undefined : proof.task;
   return slot.wanted.find(
     (task) =>
-      isComing(task) &&
+      isInPhase(task, "pending", "starting") &&
       task.orchestration?.notBefore === undefined &&
       !isDirty(context, task) &&
       !isAbsent(task),
@@ -49,11 +53,14 @@ function awaitedIn(context: ServiceContext, { slot, proof }: JudgedSlot): Task |
 /** Whether the slot of a task on an absent node gets no other task for now. The update continues without it. */
 function staysAbsent(context: ServiceContext, task: Task): boolean {
   if (task.slot === undefined) return true;
-  return !isComing(task) && (isWaiting(context, task) || policyOf(task).condition === "none");
+  return (
+    !isInPhase(task, "pending", "starting") &&
+    (awaitsItsNode(context, task) || policyOf(task).condition === "none")
+  );
 }
 
 /** Whether the update's delay after the slot's start or failure still lasts. */
-function isResting({ service, deadlines }: ServiceContext, proof: Proof): boolean {
+function isInUpdateDelay({ service, deadlines }: ServiceContext, proof: Proof): boolean {
   if (proof.kind !== "monitored" && proof.kind !== "failed") return false;
   const { id, orchestration, updatedAt } = proof.task;
   const sinceMs = Date.parse(orchestration?.runningAt ?? updatedAt);
@@ -67,22 +74,19 @@ export function awaitedTasks(
 ): readonly Task[] {
   const awaited = judged.flatMap((each) => {
     const task = awaitedIn(context, each);
-    return task === undefined ? [] : { task, isExcused: isExcused(context, each.slot, task) };
+    return task === undefined ? [] : { task, isPassable: isPassable(context, each.slot, task) };
   });
-  const excuses = awaited.some((each) => each.isExcused) && mayPassSlots(context, judged);
-  return awaited.filter((each) => !(excuses && each.isExcused)).map(({ task }) => task);
+  const passes = awaited.some((each) => each.isPassable) && mayPassSlots(context, judged);
+  return awaited.filter((each) => !(passes && each.isPassable)).map(({ task }) => task);
 }
 
-/** A slot has no excuse while it has a node, or if the update has stopped its serving task on a node that remains. */
-function isExcused(context: ServiceContext, { tasks, wanted }: Slot, task: Task): boolean {
+/** The update does not pass a slot that has a node, or after it has stopped its serving task on a node that remains. */
+function isPassable(context: ServiceContext, { tasks, wanted }: Slot, task: Task): boolean {
   const hasNode = (other: Task) =>
     holdsRoom(other) && presenceIn(context.nodes, other) !== "absent";
   if (!isRefused(task) || wanted.some(hasNode)) return false;
-  const { orchestration, specVersion } = task;
   const hasCostTask =
-    orchestration?.origin === "update" &&
-    orchestration.isExcused !== true &&
-    specVersion.index === context.service.specVersion.index;
+    replacesServingTask(task) && task.specVersion.index === context.service.specVersion.index;
   const left = tasks.findLast(({ nodeID }) => nodeID !== undefined)?.nodeID;
   const isNodeLost = left !== undefined && !canHostTasks(context.nodes.get(left));
   return (!hasCostTask || isNodeLost) && lacksRoom(context, task);
@@ -96,7 +100,9 @@ function mayPassSlots(context: ServiceContext, judged: readonly JudgedSlot[]): b
   const isPlaced = (task: Task) =>
     isTaskStateAtLeast(task.status.state, "assigned") && !isDirty(context, task);
   const isStarting = (task: Task) =>
-    isComing(task) && presenceIn(context.nodes, task) !== "absent" && !lacksRoom(context, task);
+    isInPhase(task, "pending", "starting") &&
+    presenceIn(context.nodes, task) !== "absent" &&
+    !lacksRoom(context, task);
   return (
     judged.some(({ slot }) => slot.tasks.some(isPlaced)) ||
     !judged.some(({ slot, proof }) => proof.kind === "untried" && slot.wanted.some(isStarting))

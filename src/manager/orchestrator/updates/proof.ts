@@ -17,14 +17,14 @@ import { isOneShot } from "../../../shared/cluster/services/one-shot.ts";
 import { DEFAULT_MONITOR_MS } from "../../../shared/cluster/services/service-defaults.ts";
 import { configOf } from "../../../shared/cluster/services/update-config.ts";
 import { isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
-import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isHealthy, isServing, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { Snapshot } from "../../store/store.ts";
-import { isRefused } from "../placement/drain-handover.ts";
 import { isDirty, type ServiceContext } from "../service-context.ts";
 import { dueMsOf, failuresBefore, isPeriodic } from "../slots/restart-counts.ts";
-import { isSettled, shouldRestart } from "../slots/restart-policy.ts";
-import { isCanary, isOnTrial, isServing, isWell, type Slot, slotsOf } from "../slots/slots.ts";
-import { isLacking, isOverdue } from "./awaited-ports.ts";
+import { isEndedByPolicy, shouldRestart } from "../slots/restart-policy.ts";
+import { isCanary, isOnTrial, type Slot, slotsOf } from "../slots/slots.ts";
+import { hasMissedPorts, lacksAwaitedPort } from "./awaited-ports.ts";
+import { isRefused } from "./missing-room.ts";
 
 export type Proof =
   /** The slot has no task of the latest version. */
@@ -46,11 +46,11 @@ export function proofOf(
   const recorded = recordedProofOf(service, tasks);
   if (recorded !== undefined) return recorded;
   const latest = wanted.filter((task) => !isDirty(context, task));
-  const task = latest.find((each) => isServing(each, nodes) && !isLacking(each));
+  const task = latest.find((each) => isServing(each, nodes) && !lacksAwaitedPort(each));
   if (task === undefined) {
     const coming = latest.at(-1);
     if (coming === undefined) return UNTRIED;
-    return { kind: isOverdue(coming) ? "failed" : "starting", task: coming };
+    return { kind: hasMissedPorts(coming) ? "failed" : "starting", task: coming };
   }
   const { runningAt } = task.orchestration ?? {};
   // The task ran before the update began, as those that a rollback leaves alone.
@@ -80,7 +80,7 @@ export function recordedProofOf(
 }
 
 function outcomeOf(service: Service, task: Task): "passed" | "failed" | undefined {
-  if (countedFailures(service).has(task.id) || isOverdue(task)) return "failed";
+  if (countedFailures(service).has(task.id) || hasMissedPorts(task)) return "failed";
   // An unhealthy task counts before its end, because its stop may take long.
   const { state, unhealthy = false, interrupted = false } = task.status;
   if (!isTerminal(state) && !unhealthy) return undefined;
@@ -122,7 +122,7 @@ export function isMonitored(context: ServiceContext, task: Task): boolean {
 
 /** Whether the task serves. After a failure in its slot, it also has to outlive the monitoring time twice. */
 export function isSteady(service: Service, task: Task, nowMs: number): boolean {
-  if (!isWell(task) || isLacking(task)) return false;
+  if (!isHealthy(task) || lacksAwaitedPort(task)) return false;
   return (
     task.orchestration?.failures === undefined ||
     runMsOf(task, nowMs) > 2 * monitorMsOf(service, task)
@@ -147,7 +147,7 @@ export function worksEverywhere(snapshot: Snapshot, service: Service, nowMs: num
     monitorMsOf(service, task) <= DEFAULT_MONITOR_MS ||
     runMsOf(task, nowMs) >= monitorMsOf(service, task);
   const tasks = slotsOf(snapshot.tasksOfService(service.id))
-    .flatMap((slot) => (isSettled(slot, service) ? slot.tasks.slice(-1) : slot.wanted))
+    .flatMap((slot) => (isEndedByPolicy(slot, service) ? slot.tasks.slice(-1) : slot.wanted))
     .filter((task) => presenceOf(task, nodeOf(task)) !== "absent" && !isRefused(task));
   return tasks.some(isOldEnough) && tasks.every(works);
 }

@@ -6,26 +6,23 @@ import { presenceIn } from "../../../shared/cluster/nodes/node-state.ts";
 import { isTaskStateAtLeast, isUnderWay, type Task } from "../../../shared/cluster/objects.ts";
 import { isStopFirst } from "../../../shared/cluster/services/update-config.ts";
 import { failoverMsOf, keepsData } from "../../../shared/cluster/tasks/failover.ts";
-import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import {
+  isHealthy,
+  isPrepared,
+  isServing,
+  isWanted,
+  phaseOf,
+} from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { followedVolumesOf } from "../../../shared/cluster/volumes/local-volumes.ts";
 import { hasClaimOn } from "../../local-volumes/volume-claims.ts";
 import { staysWithVolumes } from "../../local-volumes/volume-policy.ts";
 import { FreedRoom } from "../../scheduler/freed-room.ts";
-import { isHopeless, isPrepared } from "../placement/drain-handover.ts";
-import { isWaiting } from "../placement/failover.ts";
+import { awaitsItsNode } from "../placement/failover.ts";
 import { isDirty, type ServiceContext, type SlotContext } from "../service-context.ts";
-import { isDelayOver } from "../slots/restart-policy.ts";
+import { isRestartDelayOver } from "../slots/restart-policy.ts";
 import type { SlotState } from "../slots/slot-state.ts";
-import {
-  hasEnded,
-  isCompleteJob,
-  isRunning,
-  isServing,
-  isWell,
-  type Slot,
-  slotsOf,
-} from "../slots/slots.ts";
-import { ROOM_POLL_MS } from "./missing-room.ts";
+import { isCompleteJob, type Slot, slotsOf } from "../slots/slots.ts";
+import { isRefusalFinal, ROOM_POLL_MS } from "./missing-room.ts";
 
 /** A node that has returned reports ended tasks within this time. After a reboot all of its tasks have ended. */
 const RETURNED_MS_MAX = 5_000;
@@ -39,11 +36,11 @@ export function duplicatesIn(context: SlotContext, slot: Slot): SlotState | unde
     const isDuplicate = (task: Task) =>
       !isDirty(context, task) ||
       task.specVersion.index === best.specVersion.index ||
-      (isServing(best, context.nodes) && !isRunning(task));
+      (isServing(best, context.nodes) && task.status.state !== "running");
     const isAwaited = (task: Task) =>
       givesWay(context, best) && !givesWay(context, task) && task.nodeID !== undefined;
     return others.filter(
-      (task) => isDuplicate(task) && !mustStay(context, task, best) && !isAwaited(task),
+      (task) => isDuplicate(task) && !isKeptInReserve(context, task, best) && !isAwaited(task),
     );
   });
   return tasks.length === 0 ? undefined : { kind: "unneeded", tasks };
@@ -58,14 +55,15 @@ export function takeoverIn(context: SlotContext, slot: Slot): SlotState | undefi
   } = stayingIn(context, slot);
   if (replacement === undefined || old.length === 0 || !mayTakeOver(context, slot, replacement))
     return undefined;
-  const isDue = isWell(replacement) || awaitsOldTasks(context, slot, replacement);
+  const isDue = isHealthy(replacement) || awaitsOldTasks(context, slot, replacement);
   const tasks = old.filter(
     (task) =>
-      (isDue || isOvertaken(context, task, replacement)) && !mustStay(context, task, replacement),
+      (isDue || isOvertaken(context, task, replacement)) &&
+      !isKeptInReserve(context, task, replacement),
   );
   if (tasks.length === 0) return undefined;
-  const hasGap = !isWell(replacement) && tasks.some((task) => isServing(task, context.nodes));
-  return { kind: hasGap ? "obstructing" : "unneeded", tasks };
+  const leavesGap = !isHealthy(replacement) && tasks.some((task) => isServing(task, context.nodes));
+  return { kind: leavesGap ? "obstructing" : "unneeded", tasks };
 }
 
 /**
@@ -73,12 +71,13 @@ export function takeoverIn(context: SlotContext, slot: Slot): SlotState | undefi
  * replacement without a failure is enough. That also holds for a task with data, whose successor would compete for the volume.
  */
 export function takesSlotSoon(context: SlotContext, slot: Slot, replacement: Task): boolean {
-  if (isWell(replacement)) return true;
+  if (isHealthy(replacement)) return true;
   if (!isStopFirst(context.service) && !keepsData(replacement.spec)) return false;
   if (replacement.desiredState === "running" || awaitsOldTasks(context, slot, replacement))
     return true;
-  const hasTrouble = hasEnded(replacement) || replacement.orchestration?.failures !== undefined;
-  return !hasTrouble && !isHopeless(context, replacement);
+  const hasTrouble =
+    phaseOf(replacement) === "exited" || replacement.orchestration?.failures !== undefined;
+  return !hasTrouble && !isRefusalFinal(context, replacement);
 }
 
 /** The tasks that may stay on their nodes, the healthy ones first. Among equals, those that give way come last. */
@@ -90,7 +89,7 @@ function stayingIn(
     .filter((task) => !context.rules.mustLeave(task) && !isCompleteJob(task))
     .sort(
       (a, b) =>
-        Number(isWell(b)) - Number(isWell(a)) ||
+        Number(isHealthy(b)) - Number(isHealthy(a)) ||
         Number(givesWay(context, a)) - Number(givesWay(context, b)),
     );
   const { latest = [], old = [] } = Object.groupBy(staying, (task) =>
@@ -107,7 +106,7 @@ function givesWay({ nodes }: ServiceContext, task: Task): boolean {
 
 /** A slot that waits for an absent node keeps its tasks, unless one of them serves. */
 function mayTakeOver(context: SlotContext, { wanted }: Slot, task: Task): boolean {
-  return isServing(task, context.nodes) || !wanted.some((other) => isWaiting(context, other));
+  return isServing(task, context.nodes) || !wanted.some((other) => awaitsItsNode(context, other));
 }
 
 /** With stop-first: whether the replacement is prepared or needs the old tasks' room, and its delay is over. */
@@ -116,17 +115,17 @@ function awaitsOldTasks(context: SlotContext, slot: Slot, replacement: Task): bo
   const staying = slot.wanted.filter((task) => !context.rules.mustLeave(task));
   const isNext =
     isPrepared(replacement) ||
-    (isHopeless(context, replacement) &&
+    (isRefusalFinal(context, replacement) &&
       presenceIn(context.nodes, replacement) !== "absent" &&
       !awaitsClosedHome(context, replacement, staying) &&
       holdAddressesFor(staying, replacement) &&
       wouldFit(context, replacement, freedByUpdates(context)));
-  return isNext && isDelayOver(context, replacement);
+  return isNext && isRestartDelayOver(context, replacement);
 }
 
 /** Keeps a task that has a node, in case the replacement has ended. A task without a node can be created again. */
-function mustStay(context: ServiceContext, task: Task, replacement: Task): boolean {
-  return isTaskStateAtLeast(task.status.state, "assigned") && mayHaveEnded(context, replacement);
+function isKeptInReserve(context: ServiceContext, task: Task, replacement: Task): boolean {
+  return isTaskStateAtLeast(task.status.state, "assigned") && hasJustReturned(context, replacement);
 }
 
 /**
@@ -134,7 +133,11 @@ function mustStay(context: ServiceContext, task: Task, replacement: Task): boole
  * has the order to run.
  */
 function isOvertaken({ service }: ServiceContext, task: Task, replacement: Task): boolean {
-  return isStopFirst(service) && replacement.desiredState === "running" && !isRunning(task);
+  return (
+    isStopFirst(service) &&
+    replacement.desiredState === "running" &&
+    task.status.state !== "running"
+  );
 }
 
 /** The old tasks of other services' updates count too, because two services may swap their ports. */
@@ -166,7 +169,7 @@ function awaitsClosedHome(
   const stays = staysWithVolumes(snapshot, task.serviceAnnotations.labels);
   return wanted.some((old) => {
     const node = nodes.get(old.nodeID ?? "");
-    if (node === undefined || !isRunning(old)) return false;
+    if (node === undefined || old.status.state !== "running") return false;
     return meetsExpressions(task.spec.placement?.constraints, node)
       ? node.spec.availability === "pause" && old.volumes === undefined
       : stays && hasClaimOn(node, task);
@@ -180,7 +183,7 @@ function holdAddressesFor(tasks: readonly Task[], { status }: Task): boolean {
 }
 
 /** Whether the node returned so recently that it may not have reported the task's end. */
-function mayHaveEnded({ nodes, deadlines }: ServiceContext, task: Task): boolean {
+function hasJustReturned({ nodes, deadlines }: ServiceContext, task: Task): boolean {
   const node = nodes.get(task.nodeID ?? "");
   if (task.orchestration?.wasAway !== true || node === undefined) return false;
   return !deadlines.reached(task.id, Date.parse(node.updatedAt), RETURNED_MS_MAX);

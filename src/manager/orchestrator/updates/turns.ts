@@ -13,10 +13,9 @@ import {
 } from "../../../shared/cluster/objects.ts";
 import { isStopFirst } from "../../../shared/cluster/services/update-config.ts";
 import { keepsData } from "../../../shared/cluster/tasks/failover.ts";
-import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { isRefused } from "../placement/drain-handover.ts";
-import { atHomeOf, isWaiting, mayReclaim } from "../placement/failover.ts";
-import { isOpen } from "../placement/global.ts";
+import { isInPhase, isServing, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { atHomeOf, awaitsItsNode, mayReclaim } from "../placement/failover.ts";
+import { takesGlobalTask } from "../placement/global.ts";
 import {
   isDirty,
   isHeldPrepared,
@@ -26,13 +25,15 @@ import {
 } from "../service-context.ts";
 import { newTask } from "../slots/new-tasks.ts";
 import { hasFailed } from "../slots/restart-counts.ts";
-import { isSettled, shouldRestart } from "../slots/restart-policy.ts";
+import { isEndedByPolicy, shouldRestart } from "../slots/restart-policy.ts";
 import type { SlotState } from "../slots/slot-state.ts";
-import { byAge, isComing, isRunning, isServing, isStored, type Slot } from "../slots/slots.ts";
+import { byAge, isStored, type Slot } from "../slots/slots.ts";
 import { portsToAwait } from "./awaited-ports.ts";
+import { isRefused } from "./missing-room.ts";
 
 export function outdatedIn(context: SlotContext, slot: Slot): SlotState | undefined {
-  const isFree = isOutdated(context, slot) && !slot.tasks.some((task) => isWaiting(context, task));
+  const isFree =
+    isOutdated(context, slot) && !slot.tasks.some((task) => awaitsItsNode(context, task));
   return isFree ? { kind: "outdated" } : undefined;
 }
 
@@ -40,15 +41,15 @@ export function outdatedIn(context: SlotContext, slot: Slot): SlotState | undefi
 export function isOutdated(context: ServiceOnNodes, slot: Slot): boolean {
   const { slotOrNode, wanted, tasks } = slot;
   if (!wanted.every((task) => isDirty(context, task))) return false;
-  if ("nodeID" in slotOrNode && !isOpen(context, context.nodes.get(slotOrNode.nodeID)))
+  if ("nodeID" in slotOrNode && !takesGlobalTask(context, context.nodes.get(slotOrNode.nodeID)))
     return false;
   const last =
     wanted.length === 0 ? tasks.at(-1) : tasks.findLast((task) => !isDirty(context, task));
-  if (last !== undefined && hasGivenUp(context, last))
+  if (last !== undefined && wasLastAttempt(context, last))
     return isTriedAgain(context.service, last, wanted);
   return (
     wanted.length > 0 ||
-    (last !== undefined && isSettled(slot, context.service) && isDirty(context, last))
+    (last !== undefined && isEndedByPolicy(slot, context.service) && isDirty(context, last))
   );
 }
 
@@ -56,10 +57,10 @@ export function isOutdated(context: ServiceOnNodes, slot: Slot): boolean {
  * Whether the task matches the service, has ended, and is not restarted. Its predecessor continues, since another
  * attempt would end the same way.
  */
-function hasGivenUp(context: ServiceOnNodes, task: Task): boolean {
+function wasLastAttempt(context: ServiceOnNodes, task: Task): boolean {
   const { state } = task.status;
-  const hasEnded = !isWanted(task) && isTerminal(state) && state !== "shutdown";
-  return hasEnded && !isDirty(context, task) && !shouldRestart(task);
+  const hasExited = !isWanted(task) && isTerminal(state) && state !== "shutdown";
+  return hasExited && !isDirty(context, task) && !shouldRestart(task);
 }
 
 /** A later or resumed update tries the slot again. Otherwise each repeated deploy would cost one more slot. */
@@ -100,18 +101,18 @@ export function replacementIn(context: SlotContext, { slotOrNode, wanted }: Slot
 const portsOfOldTasks = onceForEach((context: SlotContext) => portsToAwait(context, context.tasks));
 
 /** The old tasks that stop as soon as the slot has its turn. takeover.ts stops the others. */
-export function idleTasksOf(context: SlotContext, { wanted }: Slot): readonly Task[] {
-  const idle = isStopFirst(context.service)
-    ? wanted.filter((task) => isIdle(context, task, wanted))
+export function stoppedAtTurn(context: SlotContext, { wanted }: Slot): readonly Task[] {
+  const needless = isStopFirst(context.service)
+    ? wanted.filter((task) => stopsAtOnce(context, task, wanted))
     : supersededEarly(context, wanted);
-  return idle.filter((task) => !mayReclaim(context, task));
+  return needless.filter((task) => !mayReclaim(context, task));
 }
 
 /** An update must not separate a task from the data for which it has just waited, unless a constraint requires that. */
 function keepsHome({ nodes, service }: ServiceContext, task: Task): boolean {
   const node = nodes.get(task.nodeID ?? "");
   if (node === undefined || presenceIn(nodes, task) === "absent") return false;
-  if (task.orchestration?.wasAway !== true && isRunning(task)) return false;
+  if (task.orchestration?.wasAway !== true && task.status.state === "running") return false;
   return meetsExpressions(service.spec.taskTemplate.placement?.constraints, node);
 }
 
@@ -119,9 +120,10 @@ function keepsHome({ nodes, service }: ServiceContext, task: Task): boolean {
  * Whether the task can stop before its replacement is prepared. A serving task cannot, because pulling the image may
  * take minutes. If no task of the slot serves, a task that is about to serve continues as well.
  */
-function isIdle({ nodes }: ServiceContext, task: Task, wanted: readonly Task[]): boolean {
+function stopsAtOnce({ nodes }: ServiceContext, task: Task, wanted: readonly Task[]): boolean {
   const serves = (each: Task) => isServing(each, nodes);
-  const isNext = isComing(task) && isTaskStateAtLeast(task.status.state, "ready");
+  const isNext =
+    isInPhase(task, "pending", "starting") && isTaskStateAtLeast(task.status.state, "ready");
   return !serves(task) && (!isNext || wanted.some(serves));
 }
 
@@ -133,5 +135,7 @@ function supersededEarly({ nodes, rules }: SlotContext, wanted: readonly Task[])
   const isServed = wanted.some((task) => isServing(task, nodes) && !rules.mustLeave(task));
   const isRival = ({ spec, status }: Task) =>
     keepsData(spec) && !isTaskStateAtLeast(status.state, "assigned");
-  return wanted.filter((task) => (isServed ? !isRunning(task) : isRefused(task) || isRival(task)));
+  return wanted.filter((task) =>
+    isServed ? task.status.state !== "running" : isRefused(task) || isRival(task),
+  );
 }

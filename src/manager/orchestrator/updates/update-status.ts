@@ -14,10 +14,11 @@ import {
 } from "../../../shared/cluster/objects.ts";
 import { restoredSpec } from "../../../shared/cluster/services/scale-labels.ts";
 import { configOf } from "../../../shared/cluster/services/update-config.ts";
-import { isWaiting } from "../placement/failover.ts";
+import { isInPhase } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { awaitsItsNode } from "../placement/failover.ts";
 import type { ServiceContext } from "../service-context.ts";
-import { isComing, type Slot } from "../slots/slots.ts";
-import { isOverdue, lackText } from "./awaited-ports.ts";
+import type { Slot } from "../slots/slots.ts";
+import { hasMissedPorts, lackText } from "./awaited-ports.ts";
 import { awaitedTasks, freeTurns, type JudgedSlot } from "./pace.ts";
 import { countsFailures, proofOf } from "./proof.ts";
 import { isOutdated } from "./turns.ts";
@@ -100,10 +101,12 @@ function isOfUpdate({ specVersion }: Service, task: Task): boolean {
 function stallOf(context: ServiceContext, { judged, outdated }: Progress): string | undefined {
   const { nodes, deadlines } = context;
   const isStuck = (task: Task) =>
-    isWaiting(context, task) &&
+    awaitsItsNode(context, task) &&
     presenceIn(nodes, task) !== "absent" &&
     deadlines.hasLasted(task.nodeID ?? "", STALL_MS_MAX);
-  const starting = judged.filter(({ proof }) => proof.kind === "starting" && isComing(proof.task));
+  const starting = judged.filter(
+    ({ proof }) => proof.kind === "starting" && isInPhase(proof.task, "pending", "starting"),
+  );
   const next = starting.length === 0 ? outdated : starting.map(({ slot }) => slot);
   const stuck = next[0]?.tasks.find(isStuck);
   if (stuck === undefined || !next.every((slot) => slot.tasks.some(isStuck))) return undefined;
@@ -141,7 +144,7 @@ function completed(service: Service, status: UpdateStatus, now: string): Service
 
 /** The service after this task has failed its update: paused or rolled back. */
 export function afterFailure(context: ServiceContext, service: Service, task: Task): Service {
-  const cause = isOverdue(task) ? lackText(task) : undefined;
+  const cause = hasMissedPorts(task) ? lackText(task) : undefined;
   const dueTo = withCause(`due to failure or early termination of task ${task.id}`, cause);
   const isRollback = service.updateStatus?.state === "rollback_started";
   if (configOf(service).failureAction !== "rollback")

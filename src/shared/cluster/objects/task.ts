@@ -95,7 +95,10 @@ export interface NetworkAttachment {
  * users.
  */
 export interface Orchestration {
-  /** Why the task was created: for an update, after its predecessor ended, or after its predecessor lost its node. */
+  /**
+   * Why the predecessor makes way: it is outdated, has ended, or has to leave its node. A slot's first task has no origin.
+   * The origin says nothing about this task's version, nor whether an update waits for it.
+   */
   readonly origin?: "update" | "restart" | "move";
   /**
    * The node was away while the task should run. If the task ended meanwhile, that does not count as a failed attempt.

@@ -13,7 +13,7 @@ import {
   type TaskSpec,
 } from "../objects.ts";
 import { isOneShot } from "../services/one-shot.ts";
-import { isOver, isWanted } from "./task-lifecycle.ts";
+import { isWanted, phaseOf } from "./task-lifecycle.ts";
 
 /** The wait of a task that must not run twice. It outlasts the restart of a switch or of a Docker Engine. */
 const DEFAULT_WAIT: Wait = { ms: 30_000, text: "30s" };
@@ -132,7 +132,7 @@ export function failoverMsOf(task: Task, node?: Node): number {
 /** Whether the node cannot stop or start the task at present, and no other task may take its slot. */
 export function awaitsNode(task: Task, node: Node | undefined): boolean {
   if (isDrainedOrGone(node) || nodeStateOf(node).kind === "ready") return false;
-  if (task.orchestration?.isGivenUp === true || (isOver(task) && !isWanted(task))) return false;
+  if (task.orchestration?.isGivenUp === true || phaseOf(task) === "history") return false;
   return failoverMsOf(task) > 0;
 }
 

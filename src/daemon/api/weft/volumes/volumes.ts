@@ -18,7 +18,7 @@ import {
 import type { Snapshot, Transaction } from "../../../../manager/store/store.ts";
 import { returnToUsableCopy } from "../../../../manager/volume-moves/move-writes.ts";
 import type { Node, Task, VolumePlace } from "../../../../shared/cluster/objects.ts";
-import { isOver } from "../../../../shared/cluster/tasks/task-lifecycle.ts";
+import { hasEnded } from "../../../../shared/cluster/tasks/task-lifecycle.ts";
 import { expandText } from "../../../../shared/cluster/tasks/template.ts";
 import { hasVolume, isLocalVolume } from "../../../../shared/cluster/volumes/local-volumes.ts";
 import { type Answer, type ApiCall, boolParam } from "../../request/call.ts";
@@ -54,7 +54,7 @@ function mentionsIn(snapshot: Snapshot): readonly Mention[] {
     const listed = (node.description?.localVolumes ?? []).map((volume) => ({ volume, place }));
     const used = snapshot
       .tasksOfNode(node.id)
-      .filter((task) => !isOver(task))
+      .filter((task) => !hasEnded(task))
       .flatMap((task) =>
         volumesOn(node, task).map((volume) => ({ volume, place, user: slotName(task) })),
       );
