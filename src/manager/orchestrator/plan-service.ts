@@ -1,4 +1,4 @@
-/** Plans the tasks of one service from a snapshot. The README of this folder describes the phases of a plan. */
+/** Plans the tasks of one service from a snapshot. The README of this folder describes the stages of a plan. */
 
 import { defined } from "../../base/data/defined.ts";
 import { atOnce, type InParts } from "../../base/in-parts.ts";
@@ -30,6 +30,7 @@ import {
 import { firstTask } from "./slots/new-tasks.ts";
 import { planSlots } from "./slots/plan-slots.ts";
 import { limitsOf } from "./slots/service-limits.ts";
+import { endedAs } from "./slots/slot-state.ts";
 import { isCanary, isStored, slotKeyOf, slotsOf } from "./slots/slots.ts";
 import { withNotes } from "./slots/task-notes.ts";
 import { awaitsDependencies, deferStep, discardStep } from "./start-order/deferral.ts";
@@ -59,7 +60,7 @@ export function planService(snapshot: Snapshot, init: PlanServiceInit): ServiceP
   return atOnce(planSteps(snapshot, init));
 }
 
-/** The same with a pause after each phase, so that a caller can do other work meanwhile. */
+/** The same with a pause after each stage, so that a caller can do other work meanwhile. */
 export function* planSteps(snapshot: Snapshot, init: PlanServiceInit): InParts<ServicePlan> {
   const before = snapshot.tasksOfService(init.serviceID);
   const service = snapshot.get("service", init.serviceID);
@@ -198,5 +199,5 @@ export function inWholeSlots(tasks: readonly Task[], room: number): readonly (re
 function removed(tasks: readonly Task[]): readonly Task[] {
   return tasks
     .filter((task) => task.desiredState !== "remove")
-    .map((task) => ({ ...task, desiredState: "remove" }));
+    .map((task) => endedAs("surplus", task));
 }

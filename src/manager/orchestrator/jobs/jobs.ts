@@ -5,7 +5,12 @@
 import type { InParts } from "../../../base/in-parts.ts";
 import { isTerminal, type Task } from "../../../shared/cluster/objects.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
-import { hasEnded, isInPhase, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import {
+  hasEnded,
+  isInPhase,
+  isWanted,
+  phaseOf,
+} from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { awaitsItsNode, failoverStep } from "../placement/failover.ts";
 import { globalRules, takesGlobalTask } from "../placement/global.ts";
 import { replicatedRules } from "../placement/replicated.ts";
@@ -18,7 +23,7 @@ import {
 import { firstTask } from "../slots/new-tasks.ts";
 import { planSlots } from "../slots/plan-slots.ts";
 import { shouldRestart } from "../slots/restart-policy.ts";
-import type { Limits } from "../slots/slot-state.ts";
+import { endedAs, type Limits } from "../slots/slot-state.ts";
 import { byAge, isCompleteJob, slotsOf } from "../slots/slots.ts";
 import { earlierRuns, mayStart } from "./earlier-runs.ts";
 import { allowsOverlap, isBetweenRuns } from "./scheduled-runs.ts";
@@ -134,7 +139,7 @@ function hasRun(task: Task): boolean {
 /** Ends a task of an earlier iteration. An ended task becomes history, and a running one is removed. */
 function retired(task: Task): Task {
   if (!isWanted(task)) return task;
-  return { ...task, desiredState: isTerminal(task.status.state) ? "shutdown" : "remove" };
+  return endedAs(phaseOf(task) === "exited" ? "unneeded" : "superseded", task);
 }
 
 function isOfPresentRun({ service }: ServiceContext, task: Task): boolean {

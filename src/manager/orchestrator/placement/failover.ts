@@ -16,7 +16,8 @@ import { isWanted, phaseOf } from "../../../shared/cluster/tasks/task-lifecycle.
 import { homesOf } from "../../local-volumes/task-place.ts";
 import { hasClaimOn } from "../../local-volumes/volume-claims.ts";
 import type { PlacementRules, ServiceContext } from "../service-context.ts";
-import { changedTasks, slotsOf, withDesiredState } from "../slots/slots.ts";
+import { afterEnding } from "../slots/slot-state.ts";
+import { changedTasks, slotsOf } from "../slots/slots.ts";
 
 /** Gives up tasks whose wait is over, and stops the replacements of tasks that have returned with their data. */
 export function failoverStep(
@@ -32,7 +33,7 @@ export function failoverStep(
     const original = wanted.length > 1 ? wanted.find(isBack) : undefined;
     return original === undefined ? [] : wanted.filter((task) => task !== original);
   });
-  const left = withDesiredState(tasks, new Set(replacements), "shutdown");
+  const left = afterEnding(tasks, { kind: "reclaimed", tasks: replacements });
   return changedTasks(left, (task) => noteWait(context, noteHome(context, task)));
 }
 

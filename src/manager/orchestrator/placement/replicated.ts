@@ -6,7 +6,8 @@ import { isServing } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { claimKeyOf, claimKeysOn, claimsMadeBy } from "../../local-volumes/volume-claims.ts";
 import type { PlacementRules, ServiceContext, WantedSlots } from "../service-context.ts";
 import { isEndedByPolicy } from "../slots/restart-policy.ts";
-import { type Slot, slotsOf, withDesiredState } from "../slots/slots.ts";
+import { afterEnding } from "../slots/slot-state.ts";
+import { type Slot, slotsOf } from "../slots/slots.ts";
 import { stillFitsNode } from "./constraint-enforcer.ts";
 import { atAbsentHome, atHomeOf, awaitsItsNode, isRefusedAtHome } from "./failover.ts";
 
@@ -39,10 +40,10 @@ export function slotsOfReplicas(context: ServiceContext, tasks: readonly Task[])
   const vacancies = missing.map((slot) => ({ slot }));
   if (kept.length === slots.length) return { kept: tasks, vacancies };
   const refilled = new Set([...kept.map(numberOf), ...missing]);
-  const removed = new Set(
-    slots.filter((slot) => !refilled.has(numberOf(slot))).flatMap((slot) => slot.tasks),
-  );
-  return { kept: withDesiredState(tasks, removed, "remove"), vacancies };
+  const surplus = slots
+    .filter((slot) => !refilled.has(numberOf(slot)))
+    .flatMap((slot) => slot.tasks);
+  return { kept: afterEnding(tasks, { kind: "surplus", tasks: surplus }), vacancies };
 }
 
 /** Binds the first tasks of slots to the absent nodes that have their data from before the service shrank. */

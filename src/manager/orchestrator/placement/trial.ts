@@ -10,7 +10,8 @@ import { isServing, isWanted } from "../../../shared/cluster/tasks/task-lifecycl
 import type { BegunMove } from "../../store/queries/rebalancing.ts";
 import { isDirty, type PlacementRules, type ServiceContext } from "../service-context.ts";
 import { moved } from "../slots/new-tasks.ts";
-import { isOnTrial, withDesiredState } from "../slots/slots.ts";
+import { afterEnding } from "../slots/slot-state.ts";
+import { isOnTrial } from "../slots/slots.ts";
 import { portsToAwait, REPORT_MS_MAX } from "../updates/awaited-ports.ts";
 import { proofOf } from "../updates/proof.ts";
 
@@ -33,7 +34,7 @@ export function trialStep(
     isWanted(task) &&
     isServing(task, context.nodes) &&
     !rules.mustLeave(task);
-  const replaced = new Set<Task>();
+  const replaced: Task[] = [];
   const judged = tasks.map((task): Task => {
     if (!isOnTrial(task)) return task;
     const old = tasks.find(({ id }) => id === task.orchestration?.onTrialFor);
@@ -41,7 +42,7 @@ export function trialStep(
     if (!isNeeded(old)) return withoutTrial(task);
     if (task.id !== move?.successorID) return { ...task, desiredState: "remove" };
     if (!hasPassed(context, task)) return task;
-    replaced.add(old);
+    replaced.push(old);
     return withoutTrial(task);
   });
   if (isOwn && !tasks.some(({ id }) => id === move.successorID)) {
@@ -49,7 +50,7 @@ export function trialStep(
     if (isNeeded(old) && !isDirty(context, old))
       judged.push(successorOf(context, tasks, old, move));
   }
-  const all = withDesiredState(judged, replaced, "shutdown");
+  const all = afterEnding(judged, { kind: "unneeded", tasks: replaced });
   return { regular: all.filter((task) => !isOnTrial(task)), onTrial: all.filter(isOnTrial) };
 }
 

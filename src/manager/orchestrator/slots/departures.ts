@@ -41,7 +41,7 @@ function departureOf(context: SlotContext, slot: Slot, task: Task): SlotState | 
   if (!rules.mayReplace(task) || substitutesFor(context, slot, task).some(continues))
     return unneeded(task);
   if (hasEndedWithNode(task)) return { kind: "rebooted", task };
-  return shouldRestart(task) ? { kind: "ended", task } : unneeded(task);
+  return shouldRestart(task) ? { kind: "exited", task } : unneeded(task);
 }
 
 function leavingOf(context: SlotContext, slot: Slot, task: Task): SlotState | undefined {

@@ -15,7 +15,7 @@ import { outdatedIn, replacementIn, stoppedAtTurn } from "../updates/turns.ts";
 import { departureIn, repetitionIn } from "./departures.ts";
 import { moved, restarted } from "./new-tasks.ts";
 import { withoutAttempts } from "./restart-counts.ts";
-import type { Limits, SlotState } from "./slot-state.ts";
+import { endedAs, type Limits, type SlotState } from "./slot-state.ts";
 import { type Slot, stopped } from "./slots.ts";
 import { startIn } from "./starts.ts";
 
@@ -41,7 +41,7 @@ function actionFor(context: SlotContext, slot: Slot, state: SlotState): readonly
         stopped(state.task),
         atSource(moved(context, state.task, slot, "ready"), state.nodeID),
       ];
-    case "ended":
+    case "exited":
       return [stopped(state.task), atHomeOf(state.task, restarted(context, state.task, slot))];
     case "rebooted":
       return [stopped(state.task), atHomeOf(state.task, moved(context, state.task, slot, "ready"))];
@@ -53,9 +53,8 @@ function actionFor(context: SlotContext, slot: Slot, state: SlotState): readonly
       return [stopped(withoutAttempts(state.task))];
     case "unneeded":
     case "obstructing":
-      return state.tasks.map(stopped);
     case "repeating":
-      return state.tasks.map((task) => ({ ...task, desiredState: "remove" }));
+      return state.tasks.map((task) => endedAs(state.kind, task));
     case "outdated":
       return [...stoppedAtTurn(context, slot).map(stopped), replacementIn(context, slot)];
     case "startable":

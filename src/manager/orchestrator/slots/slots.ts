@@ -2,7 +2,7 @@
 
 import { assert } from "../../../base/assert.ts";
 import { onceForEach } from "../../../base/data/memo.ts";
-import type { Task, TaskState } from "../../../shared/cluster/objects.ts";
+import type { Task } from "../../../shared/cluster/objects.ts";
 import { canaryPercentOf } from "../../../shared/cluster/services/canary.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { SlotOrNode } from "../service-context.ts";
@@ -88,16 +88,6 @@ export function isOnTrial(task: Task): boolean {
 
 export function stopped(task: Task): Task {
   return { ...task, desiredState: "shutdown" };
-}
-
-/** Sets the desired state of some of the tasks. */
-export function withDesiredState(
-  tasks: readonly Task[],
-  some: ReadonlySet<Task>,
-  desiredState: TaskState,
-): readonly Task[] {
-  if (some.size === 0) return tasks;
-  return tasks.map((task) => (some.has(task) ? { ...task, desiredState } : task));
 }
 
 function slotOrNodeOf([task]: readonly Task[]): SlotOrNode {

@@ -11,7 +11,8 @@ import { isDeferred, isInPhase, isWanted } from "../../../shared/cluster/tasks/t
 import type { Snapshot } from "../../store/store.ts";
 import type { Deadlines } from "../delays.ts";
 import { isDirty, isHeldPrepared, type ServiceContext, type Step } from "../service-context.ts";
-import { slotKeyOf, withDesiredState } from "../slots/slots.ts";
+import { afterEnding } from "../slots/slot-state.ts";
+import { slotKeyOf } from "../slots/slots.ts";
 import { isOfPresentSpec, unmetDependencies } from "./dependencies.ts";
 
 /** A deployment counts as written when no service of its stack has changed for this long. */
@@ -58,7 +59,7 @@ export const discardStep: Step = (context, tasks) => {
   const waits = (task: Task) =>
     isDeferred(task) || (isHeld && isInPhase(task, "pending", "starting"));
   const outdated = tasks.filter((task) => waits(task) && isDirty(context, task));
-  return withDesiredState(tasks, new Set(outdated), "remove");
+  return afterEnding(tasks, { kind: "superseded", tasks: outdated });
 };
 
 /** Defers the new tasks of a plan, or releases all. A successor is deferred only if its predecessor was. */
