@@ -91,8 +91,8 @@ export function changesPlan(task: Task, old: Task): boolean {
   return state !== old.status.state && isTaskStateAtLeast(state, "running");
 }
 
-/** Whether the node is as reachable as before. */
-export function isSameState(node: Node, old: Node): boolean {
+/** Whether the waits for the node continue. They do when a failed node fails in another way. */
+export function isAsReachable(node: Node, old: Node): boolean {
   return (
     node.status.state === old.status.state &&
     servesNothing(nodeStateOf(node)) === servesNothing(nodeStateOf(old)) &&
@@ -103,7 +103,8 @@ export function isSameState(node: Node, old: Node): boolean {
 /** Whether a node's change matters to no task. */
 export function isSameToTasks(node: Node, old: Node): boolean {
   return (
-    isSameState(node, old) &&
+    isAsReachable(node, old) &&
+    nodeStateOf(node).kind === nodeStateOf(old).kind &&
     node.status.addr === old.status.addr &&
     node.isFlapping === old.isFlapping &&
     sameValue(node.spec, old.spec) &&

@@ -11,7 +11,7 @@ import { CHANGES_PER_PASS, passBudget } from "../../base/time-budget.ts";
 import type { Node, Service } from "../../shared/cluster/objects.ts";
 import { weightOf } from "../store/batches.ts";
 import type { Store, StoreEvent, Transaction } from "../store/store.ts";
-import { isSameState, servicesConcernedBy } from "./concerns.ts";
+import { isAsReachable, servicesConcernedBy } from "./concerns.ts";
 import { Delays, type Moment } from "./delays.ts";
 import { isLarge, planLargeService } from "./large-service.ts";
 import { inWholeSlots, planService } from "./plan-service.ts";
@@ -93,7 +93,7 @@ export class Orchestrator implements Startable {
     for (const change of event.changes) {
       if (change.action === "remove") this.#delays.forget(change.object.id);
       else if (change.kind === "node") {
-        const isSame = change.action === "update" && isSameState(change.object, change.old);
+        const isSame = change.action === "update" && isAsReachable(change.object, change.old);
         if (!isSame) this.#delays.noteState(change.object.id, this.#clock.monotonic());
       }
     }

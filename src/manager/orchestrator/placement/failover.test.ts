@@ -1,6 +1,7 @@
 /** Tasks with data, whose node goes away. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { STATUS_MESSAGES } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Mount, ServiceSpec, Task } from "../../../shared/cluster/objects.ts";
 import { hasEnded } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { SimulatedCluster } from "../testing/simulated-cluster.ts";
@@ -380,5 +381,23 @@ test("a constraint that excludes the returned node moves its task, with one repl
   await change(cluster, ({ taskTemplate }) => ({ taskTemplate: { ...taskTemplate, placement } }));
   await cluster.advance(WAIT_MS);
   assert.equal(made.size, 2);
+  assert.equal(cluster.spread("db"), "n2:1");
+});
+
+test("a task waits no longer for a node that leaves while its Engine is away", async () => {
+  await using cluster = await database({ labels: after("never") });
+  for (const message of ["no Engine", STATUS_MESSAGES.left]) {
+    assert.notEqual(cluster.spread("db"), "n2:1");
+    await cluster.store.update((tx) => {
+      const { description, status, ...node } = tx.get("node", "n1") ?? assert.fail("no node");
+      assert.ok(description !== undefined);
+      tx.put("node", {
+        ...node,
+        description: { ...description, runtimeProblem: "no Engine" },
+        status: { ...status, state: "down", message },
+      });
+    });
+    await cluster.advance(DAY_MS);
+  }
   assert.equal(cluster.spread("db"), "n2:1");
 });
