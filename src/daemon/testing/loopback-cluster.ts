@@ -6,7 +6,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type Clock } from "../../base/clock.ts";
+import { type Clock, keepProcessAlive } from "../../base/clock.ts";
 import { defined } from "../../base/data/defined.ts";
 import { type ClusterID, type NetworkID, type NodeID, newID } from "../../base/ids.ts";
 import { createLogger, type Logger } from "../../base/logger.ts";
@@ -187,6 +187,8 @@ export class LoopbackCluster {
   }
 
   async stopManager(): Promise<void> {
+    // The server awaits a timer of the clock, and its last socket may close meanwhile.
+    using _alive = keepProcessAlive();
     await this.#server?.stop();
     await this.#dispatcher?.stop();
   }
