@@ -14,11 +14,13 @@ import {
 } from "../../base/errors.ts";
 import type { NodeID } from "../../base/ids.ts";
 import type { Logger } from "../../base/logger.ts";
+import { plainText } from "../../base/text/plain-text.ts";
 import type { NodeIdentity } from "../../shared/certificates/identity.ts";
 import { nodeStateOf, STATUS_MESSAGES } from "../../shared/cluster/nodes/node-state.ts";
 import type { Node } from "../../shared/cluster/objects.ts";
 import { STATUSES_PER_REPORT_MAX } from "../../shared/protocol/assignment.ts";
 import type { AgentFrame, Attach, Hello, Report } from "../../shared/protocol/gen/weft_pb.ts";
+import { refuseOldRelease } from "../../shared/protocol/old-releases.ts";
 import { decodeDescription, decodeVolumeWriter } from "../../shared/protocol/wire/objects.ts";
 import {
   decodePeerProblems,
@@ -39,7 +41,6 @@ import type { NodeUpdates } from "./node-updates.ts";
 import type { Heartbeats } from "./nodes/heartbeat.ts";
 import type { NodeLiveness } from "./nodes/liveness.ts";
 import type { NetworkDiagnosis } from "./nodes/network-diagnosis.ts";
-import { versionOfNode } from "./nodes/node-version.ts";
 import type { StateWriter } from "./nodes/state-writer.ts";
 import type { RelayBroker } from "./relay-broker.ts";
 import type { ReportWriter } from "./report-writer.ts";
@@ -56,6 +57,8 @@ const REPORTS_UNACKNOWLEDGED_MAX = 64;
 const ANSWER_MS = 1_000;
 /** Unwritten changes of a node's attachments. A node with more loses its session. */
 const UNWRITTEN_MAX = 1_024;
+/** Longer versions of Weft are cut. */
+const VERSION_LENGTH_MAX = 64;
 
 /** A node's stream from the server. */
 export interface AcceptedStream {
@@ -414,4 +417,10 @@ export class NodeFrames {
     // Nothing waits for this node's confirmation any more.
     updates.markDirty();
   }
+}
+
+/** `reported` is the version in the node's hello. Throws for a release before 0.5.0. */
+function versionOfNode(reported: string): string {
+  refuseOldRelease("node", reported);
+  return plainText(reported.slice(0, VERSION_LENGTH_MAX));
 }

@@ -42,7 +42,7 @@ import { NodeAttachments } from "./attachments.ts";
 import { DeviceWatch } from "./device-watch.ts";
 import { NetworkSweeper } from "./engine-networks.ts";
 import { type FactReader, type FactsOf, FactTable, type Writers } from "./facts.ts";
-import type { AgentGossip } from "./gossip/agent-gossip.ts";
+import type { AgentGossip } from "./gossip/node-gossip.ts";
 import { OwnAnnouncement } from "./gossip/own-announcement.ts";
 import type { HostProbes } from "./host/host-probes.ts";
 import { HostWatch } from "./host/host-watch.ts";

@@ -24,7 +24,6 @@ import type { MemberState } from "../../gossip/messages.ts";
 import type { Member, MemberChange } from "../../gossip/swim-state.ts";
 import type { Timings } from "../../gossip/timings.ts";
 import type { Transport } from "../../gossip/transport.ts";
-import type { AgentGossip } from "./agent-gossip.ts";
 import { EndpointCorrections } from "./endpoint-corrections.ts";
 import { GossipLag } from "./lag.ts";
 import { GossipMember } from "./member.ts";
@@ -49,6 +48,17 @@ export interface NodeGossipComponents {
   readonly probe?: EndpointProbe;
   readonly transport?: (bind: Address) => Transport;
   readonly timings?: Timings;
+}
+
+/** The part of the gossip that the agent uses. */
+export interface AgentGossip {
+  readonly endpoints: Pick<
+    EndpointCorrections,
+    "restoreHidden" | "restoreReady" | "starting" | "overrides" | "onOverrides"
+  >;
+  setMesh(mesh: Mesh): void;
+  /** Sets this node's announcements about its own endpoints. */
+  setOwn(own: readonly AnnouncedEndpoint[]): void;
 }
 
 export class NodeGossip implements AgentGossip {

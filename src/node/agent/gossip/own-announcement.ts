@@ -3,7 +3,7 @@ import type { Clock, Timer } from "../../../base/clock.ts";
 import { isTerminal } from "../../../shared/cluster/objects.ts";
 import type { FactReader } from "../facts.ts";
 import { seenByOthers } from "../tasks/task-status.ts";
-import type { AgentGossip } from "./agent-gossip.ts";
+import type { AgentGossip } from "./node-gossip.ts";
 import { LATE_MESH_MS, ownEndpoints } from "./own-endpoints.ts";
 import { RemovedEndpoints } from "./removed-endpoints.ts";
 

@@ -21,8 +21,7 @@ import {
 } from "../../datapath/index.ts";
 import type { ProxyRoute, ProxyServer, ProxyTLS, ProxyView } from "../../proxy/proxy.ts";
 import type { AppliedMesh } from "../facts.ts";
-import { limitOf } from "../mesh/answered-at.ts";
-import { withFloating } from "../mesh/floating-ports.ts";
+import { limitOf, withFloating } from "../mesh/bound-addresses.ts";
 
 /** The host's own processes may always connect, as to a published port. */
 const LOOPBACK = ["127.0.0.0/8", "::1"];

@@ -25,7 +25,7 @@ import {
   type NameSetChange,
   networkSetID,
 } from "../../keeper/dns/name-sets.ts";
-import { answeredAt } from "./answered-at.ts";
+import { answeredAt } from "./bound-addresses.ts";
 
 export interface NameSet extends Pick<NameSetChange, "set" | "suffix" | "subnets" | "listen"> {
   readonly groups: readonly NameGroup[];

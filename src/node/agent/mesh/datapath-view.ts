@@ -25,8 +25,7 @@ import {
   type OverlayLink,
 } from "../../datapath/index.ts";
 import type { KeeperEndpoint } from "../../keeper/protocol.ts";
-import { limitOf } from "./answered-at.ts";
-import { atFloatingAddresses } from "./floating-ports.ts";
+import { atFloatingAddresses, limitOf } from "./bound-addresses.ts";
 import { endpointsOnNode, onNode } from "./on-node.ts";
 import { withSharers } from "./port-sharers.ts";
 

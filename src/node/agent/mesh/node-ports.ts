@@ -20,7 +20,7 @@ import { type PortRequest, type PortResult, reservationKey } from "../../keeper/
 import { type FactsOf, type PortClaim, readinessOf, statusOf } from "../facts.ts";
 import type { KeeperLink, PortResults } from "../keeper-link.ts";
 import { hostPortsOf, taskAddress } from "../tasks/container-config.ts";
-import { limitOf } from "./answered-at.ts";
+import { limitOf } from "./bound-addresses.ts";
 import { meshPortsOf } from "./datapath-view.ts";
 
 /** A task fails if other processes use this many of the tried dynamic ports. */

@@ -37,7 +37,7 @@ import {
   ContainerPreparation,
   type ContainerPreparationComponents,
 } from "./container-preparation.ts";
-import { type EngineStop } from "./engine-stop.ts";
+import { type EngineStop, StopSignal } from "./engine-stop.ts";
 import { ListenerWatch } from "./findings/listener-watch.ts";
 import { MemoryKills } from "./findings/memory-kills.ts";
 import { OutputWatch } from "./findings/output-watch.ts";
@@ -50,7 +50,6 @@ import { linksOf } from "./link-watch.ts";
 import { ListeningWait } from "./listening-wait.ts";
 import { isStopSignal, type TaskProcessReader } from "./processes.ts";
 import { nextStep, START_FAILED, type StopCause, type TaskStep, type TaskView } from "./step.ts";
-import { StopSignal } from "./stop-signal.ts";
 import {
   type FindingsChange,
   newerStatus,

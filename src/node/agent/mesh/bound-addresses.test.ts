@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { makeMeshService } from "../../../shared/mesh/testing/mesh-parts.ts";
-import { atFloatingAddresses } from "./floating-ports.ts";
+import { atFloatingAddresses } from "./bound-addresses.ts";
 
 test("a limited port is answered at its service's floating address too", () => {
   const port = { protocol: "tcp", publishedPort: 80, targetPort: 80 } as const;
