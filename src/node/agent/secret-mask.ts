@@ -25,7 +25,7 @@ export class SecretMask {
         const values = Object.entries(fields).map(([key, value]) => [key, this.#field(value)]);
         log[level](message, Object.fromEntries(values));
       };
-    const child = (room: string) => this.logger(log.child(room));
+    const child = (name: string) => this.logger(log.child(name));
     return { debug: at("debug"), info: at("info"), warn: at("warn"), error: at("error"), child };
   }
 

@@ -12,7 +12,7 @@ async function askedOf(states: readonly State[], image = IMAGE): Promise<string[
   const store = createMemoryStore();
   const nodes = states.map((state, index) => ({
     nodeID: `n${index + 1}`,
-    loaded: new Set(state === "lacks" ? [] : [image.id]),
+    held: new Set(state === "lacks" ? [] : [image.id]),
     archived: new Set(state === "archived" ? [image.id] : []),
   }));
   for (const { nodeID: id } of nodes) await store.update((tx) => tx.put("node", makeNode({ id })));

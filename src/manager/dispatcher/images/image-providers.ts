@@ -61,7 +61,7 @@ export class ImageProviders {
     this.#inventories.set(session, {
       ...known,
       answered: answer.question,
-      loaded: listed(answer.imageIds),
+      held: listed(answer.imageIds),
       archived: listed(answer.archivedIds),
     });
     // A new image has one copy, and a prune may follow its deploy.
@@ -73,9 +73,7 @@ export class ImageProviders {
   /** The sessions of the nodes that have the image. */
   of(imageID: string): readonly ImageSession[] {
     const sessions = [...this.#components.sessions.values()];
-    return sessions.filter(
-      (session) => this.#inventories.get(session)?.loaded.has(imageID) === true,
-    );
+    return sessions.filter((session) => this.#inventories.get(session)?.held.has(imageID) === true);
   }
 
   /** The providers that have an archive, or else those that are writing one. */
@@ -159,7 +157,7 @@ export class ImageProviders {
     const problems = new Map<string, ImageProblem>();
     for (const [id, { passed }] of this.#plans) {
       const isArchived = nodes.some(({ archived }) => archived.has(id));
-      if (!nodes.some(({ loaded }) => loaded.has(id))) problems.set(id, "lost");
+      if (!nodes.some(({ held }) => held.has(id))) problems.set(id, "lost");
       else if (!isArchived && passed.length > 0) problems.set(id, "unarchived");
     }
     storeImageProblems(store, problems).catch((error: unknown) => {
@@ -179,5 +177,5 @@ export class ImageProviders {
 }
 
 function unanswered({ nodeID }: ImageSession): Omit<Inventory, "list" | "question"> {
-  return { nodeID, answered: 0, loaded: new Set(), archived: new Set() };
+  return { nodeID, answered: 0, held: new Set(), archived: new Set() };
 }

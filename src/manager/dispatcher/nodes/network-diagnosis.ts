@@ -83,8 +83,8 @@ export class NetworkDiagnosis implements Startable {
   noteClock(nodeID: string, clockMs: number): void {
     const ms = clockMs - this.#components.clock.now();
     const before = this.#skews.get(nodeID);
-    const well = before === undefined ? SKEW_MS_MAX : SKEW_MS_MAX - SKEW_STEP_MS;
-    if (Math.abs(ms) <= well) {
+    const toleratedMs = before === undefined ? SKEW_MS_MAX : SKEW_MS_MAX - SKEW_STEP_MS;
+    if (Math.abs(ms) <= toleratedMs) {
       if (this.#skews.delete(nodeID)) this.markDirty();
       return;
     }

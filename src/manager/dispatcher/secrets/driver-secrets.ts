@@ -31,7 +31,7 @@ export interface DriverSecretsComponents {
 }
 
 /** The values for one node. */
-export interface NodeSet {
+export interface TasksWithPayloads {
   readonly tasks: ReadonlyMap<string, TaskAssignment>;
   readonly payloads: NodePayloads;
 }
@@ -57,7 +57,7 @@ export class DriverSecrets {
    * Adds the drivers' data to what a node gets, and requests what is missing. A task that the node does not know yet
    * waits for its data.
    */
-  complete(snapshot: Snapshot, nodeID: string, all: NodeSet): NodeSet {
+  complete(snapshot: Snapshot, nodeID: string, all: TasksWithPayloads): TasksWithPayloads {
     const readers = [...all.tasks].flatMap(([taskID, assignment]) => {
       const kept = secretsWithDriver(snapshot, assignment.task);
       return kept.length === 0 ? [] : [{ taskID, assignment, kept }];

@@ -21,7 +21,7 @@ import {
 } from "../../datapath/index.ts";
 import type { ProxyRoute, ProxyServer, ProxyTLS, ProxyView } from "../../proxy/proxy.ts";
 import type { AppliedMesh } from "../facts.ts";
-import { limitOf, withFloating } from "../mesh/bound-addresses.ts";
+import { bindingOf, withFloating } from "../mesh/bound-addresses.ts";
 
 /** The host's own processes may always connect, as to a published port. */
 const LOOPBACK = ["127.0.0.0/8", "::1"];
@@ -113,7 +113,7 @@ function routeOf(service: RoutedService, facts: ProxyFacts): ProxyRoute {
 
 /** The networks and interfaces at whose addresses a route answers. Undefined for all addresses. */
 function boundToOf({ http, floating }: RoutedService, { publishDefault }: ProxyFacts) {
-  const boundTo = limitOf(http.boundTo ?? publishDefault);
+  const boundTo = bindingOf(http.boundTo ?? publishDefault);
   return boundTo && withFloating(boundTo, floating);
 }
 

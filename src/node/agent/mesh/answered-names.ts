@@ -274,18 +274,18 @@ function addressesOfAll(
   { ports, published = [] }: MeshService,
   nodes: readonly MeshNode[],
 ): readonly string[] {
-  const limitsAt = ({ index }: MeshNode) =>
+  const bindingsAt = ({ index }: MeshNode) =>
     [
       ...ports,
       ...published.filter(({ nodeIndex }) => ports.length === 0 && nodeIndex === index),
     ].map(({ boundTo }) => boundTo);
   const asked = nodes
-    .map((node) => ({ node, limits: limitsAt(node) }))
-    .filter(({ limits }) => limits.length > 0);
-  const all = asked.flatMap(({ node, limits }) => answeredAt(node, limits));
+    .map((node) => ({ node, bindings: bindingsAt(node) }))
+    .filter(({ bindings }) => bindings.length > 0);
+  const all = asked.flatMap(({ node, bindings }) => answeredAt(node, bindings));
   if (all.length > 0) return all;
-  const any = asked.flatMap(({ node, limits }) =>
-    limits.flatMap((limit) => answeredAt(node, [limit])),
+  const any = asked.flatMap(({ node, bindings }) =>
+    bindings.flatMap((binding) => answeredAt(node, [binding])),
   );
   return [...new Set(any)];
 }

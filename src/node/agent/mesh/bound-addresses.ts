@@ -7,13 +7,13 @@ import type { MeshNode, MeshService } from "../../../shared/mesh/mesh.ts";
 import { addressesAt } from "../../datapath/index.ts";
 
 /** The networks and interfaces to which a port is bound. Undefined if it answers at all addresses. */
-export function limitOf(limits: readonly string[]): readonly string[] | undefined {
-  return limits.length === 0 || limits.includes(EVERY_ADDRESS) ? undefined : limits;
+export function bindingOf(boundTo: readonly string[]): readonly string[] | undefined {
+  return boundTo.length === 0 || boundTo.includes(EVERY_ADDRESS) ? undefined : boundTo;
 }
 
 /**
  * The node's underlay address if it answers all of these ports. Otherwise its other addresses that do. A port is given by
- * its service's limit, or undefined for the node's default.
+ * its service's binding, or undefined for the node's default.
  */
 export function answeredAt(
   node: MeshNode,
@@ -21,12 +21,12 @@ export function answeredAt(
 ): readonly string[] {
   const { underlayAddress, addresses, publishDefault = [], interfaces = [] } = node;
   const byName = new Map(interfaces.map((one) => [one.name, one.addresses]));
-  const limits = ports
-    .map((boundTo = publishDefault) => limitOf(boundTo))
-    .filter((limit) => limit !== undefined)
-    .map((limit) => addressesAt(limit, byName));
+  const bindings = ports
+    .map((boundTo = publishDefault) => bindingOf(boundTo))
+    .filter((binding) => binding !== undefined)
+    .map((binding) => addressesAt(binding, byName));
   const isAnswered = (address: string) =>
-    limits.every((networks) => networks.some((network) => isWithin(address, network)));
+    bindings.every((networks) => networks.some((network) => isWithin(address, network)));
   return isAnswered(underlayAddress) ? [underlayAddress] : addresses.filter(isAnswered);
 }
 
@@ -37,22 +37,22 @@ export function answeredAt(
 export const atFloatingAddresses = onceForEach((publishDefault: readonly string[]) => {
   const widened = onceForEach((service: MeshService): MeshService => {
     const ports = service.ports.map((port) => {
-      const limit = limitOf(port.boundTo ?? publishDefault);
-      return limit === undefined
+      const binding = bindingOf(port.boundTo ?? publishDefault);
+      return binding === undefined
         ? port
-        : { ...port, boundTo: withFloating(limit, service.floating) };
+        : { ...port, boundTo: withFloating(binding, service.floating) };
     });
     return { ...service, ports };
   });
   return (service: MeshService) => (service.floating === undefined ? service : widened(service));
 });
 
-/** The networks of a limit must not overlap. */
+/** The networks of a binding must not overlap. */
 export function withFloating(
-  limit: readonly string[],
+  binding: readonly string[],
   floating: readonly string[] = [],
 ): readonly string[] {
   const isCovered = (address: string) =>
-    limit.some((word) => !isLinkName(word) && isWithin(address, word));
-  return [...floating.filter((address) => !isCovered(address)), ...limit];
+    binding.some((word) => !isLinkName(word) && isWithin(address, word));
+  return [...floating.filter((address) => !isCovered(address)), ...binding];
 }

@@ -25,7 +25,7 @@ import {
   type OverlayLink,
 } from "../../datapath/index.ts";
 import type { KeeperEndpoint } from "../../keeper/protocol.ts";
-import { atFloatingAddresses, limitOf } from "./bound-addresses.ts";
+import { atFloatingAddresses, bindingOf } from "./bound-addresses.ts";
 import { endpointsOnNode, onNode } from "./on-node.ts";
 import { withSharers } from "./port-sharers.ts";
 
@@ -194,13 +194,13 @@ function boundPorts<Port extends MeshPort>(
   ports: readonly Port[],
   publishDefault: readonly string[],
 ): readonly Port[] {
-  const standard = limitOf(publishDefault);
+  const standard = bindingOf(publishDefault);
   const isAsMeant = ({ boundTo }: Port) =>
-    boundTo === undefined ? standard === undefined : limitOf(boundTo) !== undefined;
+    boundTo === undefined ? standard === undefined : bindingOf(boundTo) !== undefined;
   if (ports.every(isAsMeant)) return ports;
   return ports.map((port) => {
     const { boundTo: assigned, ...unbound } = port;
-    const boundTo = assigned === undefined ? standard : limitOf(assigned);
+    const boundTo = assigned === undefined ? standard : bindingOf(assigned);
     return { ...unbound, ...defined({ boundTo }) } as Port;
   });
 }

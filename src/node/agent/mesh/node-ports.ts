@@ -20,7 +20,7 @@ import { type PortRequest, type PortResult, reservationKey } from "../../keeper/
 import { type FactsOf, type PortClaim, readinessOf, statusOf } from "../facts.ts";
 import type { KeeperLink, PortResults } from "../keeper-link.ts";
 import { hostPortsOf, taskAddress } from "../tasks/container-config.ts";
-import { limitOf } from "./bound-addresses.ts";
+import { bindingOf } from "./bound-addresses.ts";
 import { meshPortsOf } from "./datapath-view.ts";
 
 /** A task fails if other processes use this many of the tried dynamic ports. */
@@ -85,8 +85,8 @@ export class NodePorts {
   }
 
   #limited(port: PortRequest, { boundTo = this.#publishDefault }: PublishAccess): PortRequest {
-    const limit = limitOf(boundTo);
-    return limit === undefined ? port : { ...port, boundTo: limit };
+    const binding = bindingOf(boundTo);
+    return binding === undefined ? port : { ...port, boundTo: binding };
   }
 
   /** Whether the keeper has a port at all addresses, although it is limited to some. */

@@ -13,7 +13,7 @@ const sharedKeysOf = onceForEach(({ ports }: MeshService) =>
 );
 
 /**
- * Gives each service of a shared port a number, and returns the same list if no port is shared. The limits must include
+ * Gives each service of a shared port a number, and returns the same list if no port is shared. The bindings must include
  * the floating addresses.
  *
  * The mesh has a service's new labels a moment before its new ports, so addresses may overlap. Then the port is left out

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import { pacedClock } from "../../../base/testing/paced-clock.ts";
-import { checksumsArrive, longestArrives } from "./datagram-probe.ts";
+import { checksumsArrive, datagramArrives } from "./datagram-probe.ts";
 
 /** Whether those with and without checksums are refused, time after time. */
 const CASES = [
@@ -31,7 +31,7 @@ test("this host's kernel refuses a datagram to a closed port", async () => {
   // The clock's own timers keep no process alive.
   const alive = setInterval(() => {}, 1_000);
   assert.equal(await checksumsArrive("127.0.0.1", pacedClock), true);
-  assert.equal(await longestArrives("127.0.0.1", 1_450, pacedClock), true);
-  assert.equal(await longestArrives("127.0.0.1", 70_000, pacedClock), false, "too long a packet");
+  assert.equal(await datagramArrives("127.0.0.1", 1_450, pacedClock), true);
+  assert.equal(await datagramArrives("127.0.0.1", 70_000, pacedClock), false, "too long a packet");
   clearInterval(alive);
 });

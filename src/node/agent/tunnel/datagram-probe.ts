@@ -36,14 +36,14 @@ const REFUSAL_MS = 1_100;
 /** Sends a datagram with this many bytes of data, and resolves with whether the host refused it. */
 export type AskRefusal = (address: string, checksum: boolean, bytes?: number) => Promise<boolean>;
 
-/** Whether a packet as long as the MTU arrives with a right checksum, which proves the path. Rejects with the signal. */
-export async function longestArrives(
+/** Whether a packet of this length arrives with a right checksum, which proves the path. Rejects with the signal. */
+export async function datagramArrives(
   address: string,
-  mtu: number,
+  packetBytes: number,
   clock: Clock,
   signal?: AbortSignal,
 ): Promise<boolean> {
-  return await refusal(clock, signal)(address, true, mtu - HEADERS_BYTES);
+  return await refusal(clock, signal)(address, true, packetBytes - HEADERS_BYTES);
 }
 
 /** Whether datagrams arrive with right checksums. Undefined if the test has no result. Rejects with the signal. */

@@ -2,7 +2,7 @@
 import type { Clock } from "../../../base/clock.ts";
 import { runTool } from "../../../kernel/system/run.ts";
 import type { MeshNode } from "../../../shared/mesh/mesh.ts";
-import { longestArrives } from "./datagram-probe.ts";
+import { datagramArrives } from "./datagram-probe.ts";
 
 /** Every tunnel carries a packet of this length. */
 const SMALL_BYTES = 64;
@@ -14,7 +14,7 @@ export async function tunnelAnswers(
   signal: AbortSignal,
 ): Promise<boolean> {
   try {
-    if (await longestArrives(overlayAddress, SMALL_BYTES, clock, signal)) return true;
+    if (await datagramArrives(overlayAddress, SMALL_BYTES, clock, signal)) return true;
     // The peer's firewall may drop the datagram.
     const args = ["-n", "-q", "-c", "2", "-i", "0.2", "-W", "1", overlayAddress];
     return (await runTool("ping", args, "", signal)).status === 0;

@@ -12,7 +12,7 @@ import { type RunTool, runTool } from "../../../kernel/system/run.ts";
 import type { TunnelProblem } from "../../../shared/mesh/gossip-report.ts";
 import { LINK } from "../../../shared/mesh/kernel-names.ts";
 import type { MeshNode } from "../../../shared/mesh/mesh.ts";
-import { checksumsArrive, longestArrives } from "./datagram-probe.ts";
+import { checksumsArrive, datagramArrives } from "./datagram-probe.ts";
 import { inboundPingByConntrack, type LastInboundPing } from "./last-inbound-ping.ts";
 
 /** The pause between two peers. */
@@ -167,7 +167,7 @@ export class TunnelWatch implements Startable {
   ): Promise<TunnelProblem | undefined> {
     const { clock, run = runTool } = this.#components;
     const {
-      longest = (address, bytes, signal) => longestArrives(address, bytes, clock, signal),
+      longest = (address, bytes, signal) => datagramArrives(address, bytes, clock, signal),
       checksums = (address, signal) => checksumsArrive(address, clock, signal),
     } = this.#components;
     const { signal } = this.#stopping;
