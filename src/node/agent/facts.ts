@@ -46,7 +46,7 @@ export interface NodeFacts {
   readonly volumeEvents: number;
   /** The host shuts down in order. */
   readonly isShuttingDown: boolean;
-  /** Announced by the nodes themselves, which is newer than the managers' mesh. */
+  /** Corrections of the managers' endpoints: the nodes' own announcements, and the results of this node's probes. */
   readonly announced: EndpointOverrides;
   /** Endpoints that the keeper has made for containers. Undefined until it has answered once. */
   readonly endpoints: readonly KeeperEndpoint[] | undefined;
@@ -54,7 +54,7 @@ export interface NodeFacts {
   readonly portResults: ReadonlyMap<string, PortResult>;
   /** Host-mode ports of local tasks, by task ID. */
   readonly claims: ReadonlyMap<string, PortClaim>;
-  /** Local tasks that stopped serving although their Engine does not say so. */
+  /** Local tasks that count as running, but get no new connections: their sockets are gone, or the host shuts down. */
   readonly silent: ReadonlySet<string>;
   /** Local tasks that still run while the Engine has a problem. Undefined if it would end them. */
   readonly surviving: readonly string[] | undefined;

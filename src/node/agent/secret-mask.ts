@@ -29,7 +29,7 @@ export class SecretMask {
     return { debug: at("debug"), info: at("info"), warn: at("warn"), error: at("error"), child };
   }
 
-  /** Names and IDs have no blank, and stay: a service may have the name of its database's user. */
+  /** Names and IDs contain no space, and are not masked: a service may have the name of its database's user. */
   #field(value: unknown): unknown {
     if (typeof value === "string") return value.includes(" ") ? this.text(value) : value;
     if (!(value instanceof Error)) return value;

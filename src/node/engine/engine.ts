@@ -1,5 +1,5 @@
 /**
- * The agent's interface to the Docker Engine. One contract suite (engine-contract.ts) runs on the Docker Engine and on the
+ * The agent's interface to the Docker Engine. One contract suite (engine-contract.ts) runs on a real Engine and on the
  * fake. Times are milliseconds, and IDs are the Engine's own.
  */
 

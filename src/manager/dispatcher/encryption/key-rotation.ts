@@ -19,7 +19,7 @@ const UNSETTLED_MS_MAX = 24 * 3_600_000;
 
 type TunnelKeys = NonNullable<Cluster["tunnelKeys"]>;
 
-/** The next generation if it is due, and when to ask again. `undefined`: nothing to do until the networks change. */
+/** The next generation if it is due, or else the time until the next look. Empty without an encrypted network. */
 export function nextKeys(
   snapshot: Snapshot,
   nowMs: number,

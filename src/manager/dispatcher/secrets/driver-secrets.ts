@@ -24,13 +24,13 @@ export interface DriverSecretsComponents {
   readonly plugins: Plugins;
   readonly clock: Clock;
   readonly log: Logger;
-  /** The driver has answered. */
+  /** The driver has answered, or may be asked again. */
   readonly onAnswer: (nodeID: string) => void;
   /** A task that its node does not know yet cannot start. */
   readonly onRejected: (task: Task, reason: string) => void;
 }
 
-/** The values for one node. */
+/** One node's tasks, with their secrets and configs. */
 export interface TasksWithPayloads {
   readonly tasks: ReadonlyMap<string, TaskAssignment>;
   readonly payloads: NodePayloads;

@@ -6,6 +6,7 @@ import type { AnnouncedEndpoint, EndpointAddress } from "../../gossip/endpoint-a
 
 /** The endpoints of one node. */
 export interface NodeEndpoints {
+  /** In the ingress network. */
   readonly endpoints: readonly MeshEndpoint[];
   /** Running tasks in overlay networks only. */
   readonly overlayOnlyTasks: readonly string[];

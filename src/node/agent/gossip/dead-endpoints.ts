@@ -31,11 +31,11 @@ export interface Suspect {
   /** The node's address in the ingress network. Its kernel answers there. */
   readonly overlayAddress: string;
   readonly endpoints: readonly MeshEndpoint[];
-  /** Tasks in overlay networks only. They cannot be probed, and count as silent when their host does not answer. */
+  /** They cannot be probed, and count as silent when their host does not answer. */
   readonly overlayOnlyTasks: readonly string[];
-  /** Whether its silent endpoints are hidden, because it is declared dead or out of reach. Otherwise they are only probed. */
+  /** True if the node is declared dead, or only others reach it. Otherwise its endpoints are only probed. */
   readonly hidesSilent: boolean;
-  /** Whether this node cannot reach it while others can. Its daemon then runs, so it is not checked for a hang or a boot. */
+  /** The node's daemon then runs, so the node is not checked for a hang or a boot. */
   readonly isReachedOnlyByOthers?: boolean;
 }
 
@@ -50,7 +50,7 @@ export interface DeadEndpointsComponents {
   readonly clock: Clock;
   readonly log: Logger;
   readonly probe?: EndpointProbe | undefined;
-  /** The nodes to probe: those out of reach, and suspect or dead ones while no manager may be there to judge them. */
+  /** The nodes to probe: those that only others reach, and suspect or dead ones while no manager may be there to judge them. */
   readonly suspects: () => readonly Suspect[];
   /** A round is over. */
   readonly onRound: () => void;
@@ -94,7 +94,7 @@ export class DeadEndpoints {
     this.#loop.markDirty();
   }
 
-  /** Tasks of dead nodes that do not answer. */
+  /** The tasks to hide, because they do not answer. */
   silent(): readonly string[] {
     return this.#components
       .suspects()

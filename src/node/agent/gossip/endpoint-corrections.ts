@@ -160,7 +160,7 @@ export class EndpointCorrections {
     return this.#assigned()?.starting ?? new Map();
   }
 
-  /** The nodes' announcements, which are newer than the managers' mesh. */
+  /** The nodes' announcements and the results of this node's probes. Both are newer than the managers' mesh. */
   overrides(): EndpointOverrides {
     return this.#overrides;
   }
@@ -234,7 +234,7 @@ export class EndpointCorrections {
     return this.#assignedEndpoints;
   }
 
-  /** Each node decides about its own endpoints, and only about those that managers have assigned to it. */
+  /** Computes `overrides` again. A node's announcement counts only for endpoints that managers have assigned to it. */
   decide(): void {
     const overrides = new Map<string, EndpointOverride>();
     const ready = this.#stillStarting();

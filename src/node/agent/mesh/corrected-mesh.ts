@@ -35,7 +35,7 @@ export function correctedMesh(mesh: Mesh, overrides: EndpointOverrides): Mesh {
     : { ...mesh, networks };
 }
 
-/** The nodes' announcements, and local tasks that stopped serving while the Engine does not answer. */
+/** The fact `announced`, with this node's `silent` tasks as draining. */
 export function overridesIn(facts: {
   readonly announced: EndpointOverrides;
   readonly silent: ReadonlySet<string>;

@@ -18,7 +18,7 @@ import { expandTemplates, type TemplateNode } from "../../../shared/cluster/task
 import { ALIASES_OPTION, INTERFACE_OPTION } from "../../../shared/plugins/network-plugin.ts";
 import type { ContainerConfig, ContainerNetwork } from "../../engine/engine.ts";
 
-/** The task's address in the ingress network, without prefix length. Undefined if it publishes no port. */
+/** The task's address in the ingress network, without prefix length. Undefined if it is not in that network. */
 export function taskAddress(task: Task): string | undefined {
   const ingress = task.networksAttachments.find(({ network }) => network.overlay !== true);
   const [address] = ingress?.addresses ?? [];

@@ -30,7 +30,7 @@ export class ListeningWait {
     return this.#phase === "done";
   }
 
-  /** Begins the wait if it is due. Returns whether the task may count as running. A health check decides that instead. */
+  /** Begins the wait if it is due. Returns whether the task may count as running. It is always true with a health check. */
   check(container: ContainerState | undefined): boolean {
     const { machine, traffic, signal, onOver, onChange } = this.#components;
     const { task, status } = machine;

@@ -39,7 +39,7 @@ export interface TaskView {
   /** Undefined while nothing has stopped the container. */
   readonly stopCause: StopCause | undefined;
   readonly isJob: boolean;
-  /** Managers know that the health check fails. */
+  /** The task's status already reports that its health check fails. */
   readonly unhealthy: boolean;
   /** The task is unhealthy, and nodes may still forward connections to it. Managers report when none does. */
   readonly hiding: boolean;
@@ -49,7 +49,7 @@ export interface TaskView {
   readonly cutOff: boolean;
   /** Packets reach the task: it has its link and the kernel has the route, or it needs neither. */
   readonly reachable: boolean;
-  /** The task listens on its published ports, or the time limit for that is over. */
+  /** The task listens on its published ports, or the time limit for that is over. An update awaits no further port. */
   readonly serving: boolean;
   /** The task's connections are done, or their time limit is over. A job has had its time to finish. */
   readonly drained: boolean;

@@ -79,7 +79,7 @@ export interface TrafficWatchComponents {
 export interface DrainLimits {
   readonly timeoutMs: number;
   readonly idle: IdleRule;
-  /** The port of the task's route. */
+  /** The target ports of the task's routes. */
   readonly routeTargets?: readonly RouteTarget[];
 }
 
@@ -116,7 +116,7 @@ export class TrafficWatch {
     await this.#requests.routeAnswers(pid, { addresses, hasUDP, gateways });
   }
 
-  /** Resolves when the task listens on its published ports, or at once if the sockets cannot be read. */
+  /** Resolves when the task listens on its published ports, after a time limit, or at once if the sockets cannot be read. */
   async untilServed(pid: number, ports: readonly PortConfig[], signal: AbortSignal): Promise<void> {
     const startedAt = this.#clock.monotonic();
     const isWorking = this.#working(pid);

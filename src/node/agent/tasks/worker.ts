@@ -196,6 +196,7 @@ export class Worker implements Startable {
     // A new daemon has no session until it knows, and managers would give up the tasks that still run meanwhile.
     const isUrgent = state === "unknown" && facts.now.engineDescription?.keepsContainers === true;
     const mustReport = isUrgent || (lastsMs !== undefined && lastsMs >= ENGINE_AWAY_MS);
+    // Released versions show this text as the node's message, and scripts may match it.
     const problem = mustReport
       ? `its container runtime is away: ${messageOf(error)}`
       : before.problem;

@@ -1,4 +1,4 @@
-/** A quick test of the tunnel to one peer. It does not look for the cause of a failure, as `watch.ts` does. */
+/** A quick test of the tunnel to one peer. Unlike `watch.ts`, it does not look for the cause of a failure. */
 import type { Clock } from "../../../base/clock.ts";
 import { runTool } from "../../../kernel/system/run.ts";
 import type { MeshNode } from "../../../shared/mesh/mesh.ts";

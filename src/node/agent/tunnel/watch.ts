@@ -46,7 +46,7 @@ export interface TunnelWatchComponents {
 
 interface Seen {
   readonly found: TunnelProblem | undefined;
-  /** Failures in a row. */
+  /** Equal results in a row, also good ones. */
   readonly times: number;
   /** The time of the first of them. */
   readonly since: number;
