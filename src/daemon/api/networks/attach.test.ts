@@ -145,7 +145,7 @@ describe("a container of a user's own", () => {
     const { status } = await ask(api.host, "/containers/c1/rename?name=b", { method: "POST" });
     assert.equal(status, 204);
     await ask(api.host, "/networks");
-    assert.deepEqual(api.backend.calls, ["settle "]);
+    assert.deepEqual(api.backend.calls, ["markDirty"]);
   });
 
   it("is connected and disconnected by any name of the network", async () => {

@@ -159,7 +159,7 @@ export async function disconnectNetwork(call: ApiCall): Promise<Answer> {
   if (local === undefined) return await passOn(call, { body });
   const path = `/networks/${encodeURIComponent(local)}/disconnect`;
   const answer = await forwarded(call, "POST", path, jsonOf({ body }));
-  call.context.backend.member()?.agent.attachments.settle("");
+  call.context.backend.member()?.agent.attachments.markDirty();
   return answer;
 }
 
@@ -215,7 +215,7 @@ async function insist(
       return await attachmentsOf(call).attach(request);
     } catch (error) {
       if (!(error instanceof ConflictError) || waitedMs >= waitMs) throw error;
-      backend.member()?.agent.attachments.settle("");
+      backend.member()?.agent.attachments.markDirty();
       await delay(clock, "detach", DETACH_POLL_MS, call.signal);
     }
   }

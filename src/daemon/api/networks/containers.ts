@@ -105,7 +105,7 @@ function without(network: string, container: Json): Json {
 export async function renameContainer(call: ApiCall): Promise<Answer> {
   const { backend, engine } = call.context;
   await engine.forward(call.request, call.response, call.url);
-  backend.member()?.agent.attachments.settle("");
+  backend.member()?.agent.attachments.markDirty();
   return undefined;
 }
 

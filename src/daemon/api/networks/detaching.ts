@@ -41,7 +41,7 @@ async function untilGone(
   const { backend, clock } = call.context;
   for (let waitedMs = 0; waitedMs < DETACH_MS_MAX; waitedMs += DETACH_POLL_MS) {
     if (!attachmentsOf(call).some(isAwaited)) return;
-    backend.member()?.agent.attachments.settle("");
+    backend.member()?.agent.attachments.markDirty();
     await delay(clock, "detach", DETACH_POLL_MS, call.signal);
   }
 }

@@ -450,7 +450,7 @@ describe("networks of the cluster", () => {
       for (const attachment of attachments) tx.put("attachment", attachment);
     });
     // The node reports the removal when it looks at its containers.
-    api.backend.attachments.settle = () => {
+    api.backend.attachments.markDirty = () => {
       void api.backend.store.update((tx) => tx.delete("attachment", "removed"));
     };
     const [, pruned] = await send("POST", "/networks/prune");

@@ -186,11 +186,10 @@ export interface AttachmentsBackend {
    * afterwards.
    */
   attach(request: AttachmentRequest): Promise<AssignedAttachment>;
-  /**
-   * Ends the reservation of `attach`, because the container was created or will not be. Each call also makes the agent
-   * compare its attachments with the containers. The ID "" asks only for that comparison.
-   */
+  /** Ends the reservation of `attach`, because the container was created or will not be. */
   settle(attachmentID: string): void;
+  /** A container may have left a network. The agent then returns the addresses that no container has. */
+  markDirty(): void;
   /**
    * The Engine's name for a network of the cluster. Undefined for any other network, and for one that this node does
    * not have.

@@ -195,7 +195,7 @@ export class FakeBackend implements NodeBackend {
     };
   }
 
-  /** Addresses of other containers. `settle("")` frees them. */
+  /** Addresses of other containers. `markDirty` frees them. */
   readonly taken = new Set<string>();
   /** The IPv6 address of each attached container. None by default. */
   attachedIPv6: readonly string[] = [];
@@ -218,7 +218,10 @@ export class FakeBackend implements NodeBackend {
     attach: (request) => this.#attach(request),
     settle: (attachmentID) => {
       this.calls.push(`settle ${attachmentID}`);
-      if (attachmentID === "") this.taken.clear();
+    },
+    markDirty: () => {
+      this.calls.push("markDirty");
+      this.taken.clear();
     },
     localName: (reference) => {
       const networks = this.store.view().list("network");
