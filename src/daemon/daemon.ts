@@ -2,7 +2,7 @@
 
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { systemClock, within } from "../base/clock.ts";
+import { systemClock } from "../base/clock.ts";
 import { defined } from "../base/data/defined.ts";
 import { makePrivateDirectory } from "../base/disk/files.ts";
 import { DAEMON_LOCK, lockFile, lockNetworkNamespace } from "../base/disk/lock.ts";
@@ -39,6 +39,7 @@ import { engineUnitCheck } from "./host/engine-unit.ts";
 import { HostForwarding } from "./host/host-forwarding.ts";
 import { isHostStopping, tellSystemd } from "./host/systemd.ts";
 import { WeftNode } from "./node.ts";
+import { prepareStop, STOP_MS_MAX, stopNode } from "./stop-steps.ts";
 
 export interface DaemonOptions {
   readonly hosts: readonly string[];
@@ -71,18 +72,6 @@ export interface DaemonOptions {
   readonly executable: readonly string[];
   readonly log: Logger;
 }
-
-/**
- * The time that a stopping daemon waits for requests to the Engine. A task may take minutes to stop, and the next
- * daemon continues with it.
- */
-const ENGINE_LEFT_MS = 1_000;
-
-/** A daemon that got SIGTERM ends after this time at the latest. The next one continues from the disk and the kernel. */
-const STOP_MS_MAX = 30_000;
-
-/** The time for tasks to end when the host shuts down. The Engine stops the remaining ones. */
-const TASKS_ENDED_MS_MAX = 15_000;
 
 /**
  * Runs until SIGTERM or SIGINT. Tasks, kernel state and keeper continue after that. If the start fails, all started
@@ -216,11 +205,7 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
     ...defined({ tls: options.tls }),
   });
   started.defer(() => engine.close());
-  started.defer(async () => {
-    const leaving = systemClock.timer("engine left", ENGINE_LEFT_MS, () => engine.close());
-    await node.life.stop();
-    leaving.cancel();
-  });
+  started.defer(() => stopNode(node.life, systemClock, engine));
   await node.life.start();
   // The auditor does nothing while this node is in no cluster.
   kernel.auditor.start();
@@ -244,12 +229,7 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
   log.info("the daemon is up", { version: VERSION, pid: process.pid });
   await tellSystemd(log);
   log.info("the daemon stops", { signal: await stopped });
-  // Comes before the API stops, so that requests from other managers are still answered.
-  await node.life.running?.manager?.handOver();
-  if (!(await isHostStopping())) return;
-  // Without this, the Engine would end the tasks after the daemon, which could then not report that they stop serving.
-  const member = node.life.running?.member;
-  if (member !== undefined) await within(systemClock, TASKS_ENDED_MS_MAX, member.endTasks());
+  await prepareStop(node.life, systemClock, isHostStopping);
 }
 
 /** The path of the API's first unix socket; undefined when it has none. */

@@ -9,6 +9,7 @@ import { VERSION } from "../../../src/base/version.ts";
 import { ApiServer } from "../../../src/daemon/api/server/server.ts";
 import type { SavedState } from "../../../src/daemon/life/saved-state.ts";
 import { WeftNode } from "../../../src/daemon/node.ts";
+import { prepareStop, STOP_MS_MAX, stopNode } from "../../../src/daemon/stop-steps.ts";
 import { fakeHostParts } from "../../../src/daemon/testing/fake-host.ts";
 import { WITHOUT_API } from "../../../src/daemon/testing/lone-parts.ts";
 import { FakeKeeper } from "../../../src/node/agent/testing/fakes.ts";
@@ -30,10 +31,6 @@ import type { SimProcess } from "./world/process.ts";
 
 export const DATA_DIR = "/var/lib/weft";
 const STATE_FILE = `${DATA_DIR}/node.json`;
-/** As in daemon/daemon.ts. */
-const ENGINE_LEFT_MS = 1_000;
-const STOP_MS_MAX = 30_000;
-const TASKS_ENDED_MS_MAX = 15_000;
 /** systemd starts a daemon again after this time, if its start has failed. */
 const RESTART_MS = 1_000;
 
@@ -211,13 +208,10 @@ export class SimNode {
     if (!process.isAlive) return;
     this.weft = weft;
     this.#stop = async (isHostStopping) => {
-      await weft.life.running?.manager?.handOver();
-      const member = weft.life.running?.member;
-      if (isHostStopping && member) await within(clock, TASKS_ENDED_MS_MAX, member.endTasks());
+      await prepareStop(weft.life, clock, async () => isHostStopping);
       listener.close();
       await api.stop();
-      clock.timer("engine left", ENGINE_LEFT_MS, () => engineClient.close());
-      await weft.life.stop();
+      await stopNode(weft.life, clock, engineClient);
     };
   }
 }
