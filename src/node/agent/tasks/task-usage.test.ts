@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { pacedClock } from "../../../base/testing/paced-clock.ts";
+import { setImmediate } from "node:timers/promises";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import { makeTask } from "../../../shared/cluster/testing/factories.ts";
 import { measureUsage } from "./task-usage.ts";
 
@@ -12,19 +13,21 @@ test("CPU is a rate, and a task that ends between the readings is left out", asy
     });
     return { task, status: task.status };
   });
-  let readings = 0;
-  const clock = { ...pacedClock, monotonic: () => (readings > 2 ? 1_250 : 1_000) };
-  const usage = await measureUsage(tasks, clock, () => {
-    readings += 1;
-    const cpuNanoseconds = readings > 2 ? 8_000_000_000 : 7_500_000_000;
-    return readings === 4 ? undefined : { cpuNanoseconds, memoryBytes: readings };
-  });
-  assert.deepEqual(usage, [
-    {
-      taskID: "t1",
-      nanoCPUs: 2_000_000_000,
-      memoryBytes: 3,
-      counter: { cpuMs: 8_000, atMs: 1_250 },
-    },
+  const groups = new Map([
+    [1, { cpuNanoseconds: 7_000_000_000, memoryBytes: 100 }],
+    [2, { cpuNanoseconds: 1_000_000_000, memoryBytes: 200 }],
+  ]);
+  const clock = new FakeClock(1_000);
+  const usage = measureUsage(tasks, clock, (pid) => groups.get(pid));
+  for (let turn = 0; turn < 100 && clock.pending().length === 0; turn++) await setImmediate();
+  assert.deepEqual(clock.pending(), ["usage"]);
+
+  groups.set(1, { cpuNanoseconds: 9_000_000_000, memoryBytes: 300 });
+  groups.delete(2);
+  // The second reading is late, as on a busy host.
+  clock.advance(1_000);
+  const counter = { cpuMs: 9_000, atMs: 2_000 };
+  assert.deepEqual(await usage, [
+    { taskID: "t1", nanoCPUs: 2_000_000_000, memoryBytes: 300, counter },
   ]);
 });
