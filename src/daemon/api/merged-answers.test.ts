@@ -6,6 +6,7 @@ import { describe, it } from "node:test";
 import { silentLogger } from "../../base/logger.ts";
 import { FakeClock } from "../../base/testing/fake-clock.ts";
 import { makeNode, makeService } from "../../shared/cluster/testing/factories.ts";
+import { eventually } from "../testing/loopback-cluster.ts";
 import { ApiServer } from "./server/server.ts";
 import { ask } from "./testing/fake-engine-api.ts";
 import { NODE_ID } from "./testing/fake-manager.ts";
@@ -130,10 +131,10 @@ it("sends events at once, and ends with the server", async () => {
   const past = await follow("/events?since=1");
   await past.next('"Action":"create"');
   past.end();
-  const ended = new Promise((resolve) => events.answer.once("close", resolve));
   events.answer.on("error", () => {});
+  assert.equal(events.answer.closed, false);
   await api.server.stop();
-  await ended;
+  await eventually("the end of the events", () => events.answer.closed);
 });
 
 it("starts a stopped Engine only for requests that need it", async (t) => {

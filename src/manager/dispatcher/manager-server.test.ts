@@ -96,9 +96,11 @@ test("a manager that stops closes a node's unfinished connection", async () => {
     ALPNProtocols: ["h2"],
     servername: "swarm-manager",
   });
-  caller.on("error", () => {}).resume();
-  await new Promise((resolve) => caller.once("close", resolve));
+  const received: Buffer[] = [];
+  caller.on("error", () => {}).on("data", (chunk: Buffer) => received.push(chunk));
+  await eventually("the connection's end", () => caller.closed);
   await stopped;
+  assert.deepEqual(received, [], "the stopping manager has begun HTTP/2");
 });
 
 test("a caller without certificate gets no session", async () => {
@@ -277,8 +279,8 @@ test("a connection that never identifies itself is closed", async () => {
   await using cluster = await LoopbackCluster.start();
   const server = await serverOf(cluster, { port: 0, handshakeMsMax: 1 });
   const { address: host, port } = server.address;
-  const silent = connect({ host, port });
-  await once(silent.resume(), "close");
+  const silent = connect({ host, port }).resume();
+  await eventually("the connection's end", () => silent.closed);
   await server.stop();
 });
 

@@ -15,6 +15,7 @@ import { text } from "node:stream/consumers";
 import { type TestContext, test } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
 import { createLogger } from "../../../base/logger.ts";
+import { eventually } from "../../testing/loopback-cluster.ts";
 import { ask } from "../testing/fake-engine-api.ts";
 import { LoopbackApi, type LoopbackApiInit } from "../testing/loopback-api.ts";
 import { headersOf } from "./stream-parts.ts";
@@ -181,11 +182,11 @@ test("a client that leaves with an unread answer leaves no connection to the Eng
       .request({ ":path": "/images/get" })
       .on("error", () => {});
     const [request, response] = await nextRequest(api);
-    const ended = closed(request.socket);
+    const toEngine = request.socket;
     response.end(LARGE.slice(0, size));
     for (let turns = 0; turns < 20; turns++) await turn();
     socket.destroy();
-    await ended;
+    await eventually(`the connection's end after ${size} bytes`, () => toEngine.closed);
   }
 });
 
