@@ -295,7 +295,7 @@ export const API_ROUTES: readonly ApiRoute[] = [
   // Traefik drops a service's routes when one request for its tasks fails.
   {
     ...weft("GET", "/weft/discovery/:path+", discover, "answers a path of the discovery socket"),
-    isRepeated: true,
+    isSafeToRepeat: true,
   },
   weft("GET", "/weft/gossip", inspectGossip, "lists the nodes as this node's gossip sees them"),
   change(

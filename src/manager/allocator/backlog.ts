@@ -9,7 +9,7 @@ export interface Refusal {
 /** The backlog as plans read it. */
 export interface BacklogView {
   /** Services whose endpoint may not match their spec, and whether the service itself has changed. */
-  readonly openServices: ReadonlyMap<string, boolean>;
+  readonly servicesToCheck: ReadonlyMap<string, boolean>;
   /** Services without an endpoint, with the reason. They are examined again when something is released. */
   readonly refusedServices: ReadonlyMap<string, Refusal>;
   /** New tasks that were not refused yet, oldest first. */
@@ -19,7 +19,7 @@ export interface BacklogView {
   /** Waiting tasks that were not examined since something was released. */
   readonly dueTasks: readonly string[];
   /** Whether a node may lack its number or address. */
-  readonly hasOpenNodes: boolean;
+  readonly mustCheckNodes: boolean;
 }
 
 /** The part of the backlog that one pass has examined. */
@@ -29,43 +29,43 @@ export interface Progress {
   /** Services with more tasks to change than fit into the pass. */
   readonly unfinishedServices: readonly string[];
   readonly dueTasks: readonly string[];
-  readonly hasOpenNodes: boolean;
+  readonly mustCheckNodes: boolean;
 }
 
 export class Backlog implements BacklogView {
-  readonly openServices = new Map<string, boolean>();
+  readonly servicesToCheck = new Map<string, boolean>();
   readonly refusedServices = new Map<string, Refusal>();
   readonly newTasks = new Set<string>();
   readonly waitingTasks = new Set<string>();
-  hasOpenNodes = true;
+  mustCheckNodes = true;
   #dueCount = 0;
 
   get dueTasks(): readonly string[] {
     return [...this.waitingTasks].slice(0, this.#dueCount);
   }
 
-  openService(serviceID: string): void {
-    if (!this.openServices.has(serviceID)) this.openServices.set(serviceID, false);
+  checkService(serviceID: string): void {
+    if (!this.servicesToCheck.has(serviceID)) this.servicesToCheck.set(serviceID, false);
   }
 
   /** Something was released, so each refused object gets another turn. */
   retryRefused(): void {
     this.#dueCount = this.waitingTasks.size;
-    for (const id of this.refusedServices.keys()) this.openService(id);
+    for (const id of this.refusedServices.keys()) this.checkService(id);
   }
 
-  advance({ services, unfinishedServices, dueTasks, hasOpenNodes }: Progress): void {
+  advance({ services, unfinishedServices, dueTasks, mustCheckNodes }: Progress): void {
     for (const [id, outcome] of services) {
-      if (outcome !== "allocated") this.openServices.delete(id);
+      if (outcome !== "allocated") this.servicesToCheck.delete(id);
       this.refusedServices.delete(id);
       if (typeof outcome === "object") this.refusedServices.set(id, outcome);
     }
-    for (const id of unfinishedServices) this.openServices.set(id, true);
+    for (const id of unfinishedServices) this.servicesToCheck.set(id, true);
     for (const id of dueTasks) {
       this.waitingTasks.delete(id);
       this.waitingTasks.add(id);
     }
     this.#dueCount -= dueTasks.length;
-    this.hasOpenNodes = hasOpenNodes;
+    this.mustCheckNodes = mustCheckNodes;
   }
 }

@@ -14,7 +14,7 @@ import {
   makeService,
   makeTask,
 } from "../../shared/cluster/testing/factories.ts";
-import { hostPortsOf } from "../scheduler/node-info.ts";
+import { fixedHostPortsOf } from "../scheduler/node-info.ts";
 import type { Snapshot, Store } from "../store/store.ts";
 import { createMemoryStore } from "../store/testing/memory-store.ts";
 import { type AllocationCursors, type AllocationPlan, planAllocation } from "./plan-allocation.ts";
@@ -223,7 +223,7 @@ test("a task on its host's own network gets no port and no address, and stays", 
   const task = snapshot.get("task", "t");
   assert.equal(task?.status.state, "pending");
   assert.deepEqual([task.networksAttachments, task.endpoint?.ports], [[], []]);
-  assert.deepEqual(hostPortsOf(task), ports, "no two of them on one host");
+  assert.deepEqual(fixedHostPortsOf(task), ports, "no two of them on one host");
   const changed = { ...service, specVersion: { index: 9 } };
   assert.equal(isTaskDirty(changed, task, undefined), false);
 });

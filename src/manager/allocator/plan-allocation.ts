@@ -52,7 +52,7 @@ export function planAllocation(
   const successors = planSuccessors(snapshot, pools, pass);
   const placed = new Set<string>(successors.map(({ id }) => id));
   const due = backlog.dueTasks.filter((id) => !placed.has(id));
-  const { nodes, hasOpenNodes } = planNodes(snapshot, pools, backlog, problems);
+  const { nodes, mustCheckNodes } = planNodes(snapshot, pools, backlog, problems);
   const { endpoints, examined } = planEndpoints(snapshot, pools, ports, pass);
   const allocated = planTasks(snapshot, pools, { ...pass, due, endpoints });
   const { tasks: published, unfinishedServices } = planPublishedLater(snapshot, endpoints);
@@ -72,13 +72,13 @@ export function planAllocation(
     hasMore:
       allocated.hasMore ||
       unfinishedServices.length > 0 ||
-      endpoints.size < backlog.openServices.size,
+      endpoints.size < backlog.servicesToCheck.size,
     cursors: { ports: ports.cursors, networks: pools.cursors },
     progress: {
       services: examined,
       unfinishedServices,
       dueTasks: [...placed, ...allocated.retried],
-      hasOpenNodes,
+      mustCheckNodes,
     },
   };
 }

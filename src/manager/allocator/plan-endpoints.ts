@@ -34,13 +34,15 @@ export function planEndpoints(
   const { backlog, isOutOfTime, problems } = init;
   const endpoints = new Map<string, ServiceEndpoint>();
   const examined = new Map<string, "current" | "allocated" | Refusal>();
-  const open = [...backlog.openServices.keys()].flatMap((id) => snapshot.get("service", id) ?? []);
+  const services = [...backlog.servicesToCheck.keys()].flatMap(
+    (id) => snapshot.get("service", id) ?? [],
+  );
   let room = CHANGES_PER_PASS;
   // Older services are served first.
-  for (const service of open.sort((a, b) => a.version.index - b.version.index)) {
+  for (const service of services.sort((a, b) => a.version.index - b.version.index)) {
     if (room <= 0 || (endpoints.size >= OBJECTS_PER_PASS_MIN && isOutOfTime())) break;
     const { endpoint } = service;
-    const isChanged = backlog.openServices.get(service.id) === true;
+    const isChanged = backlog.servicesToCheck.get(service.id) === true;
     examined.set(service.id, "allocated");
     const result = orRefusal((): EndpointResult => {
       const isCurrent = isEndpointCurrent(snapshot, service) && !ports.hasNeedlessNumber(service);

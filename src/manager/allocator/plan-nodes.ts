@@ -10,16 +10,16 @@ import type { BacklogView } from "./backlog.ts";
 import type { NetworkPools } from "./network-pools.ts";
 import type { Problems } from "./problems.ts";
 
-const ALL_CURRENT = { nodes: [], hasOpenNodes: false };
+const ALL_CURRENT = { nodes: [], mustCheckNodes: false };
 
-/** Returns the changed nodes. `hasOpenNodes` is true if a node lacked its number or address, so the next pass looks again. */
+/** Returns the changed nodes. `mustCheckNodes` is true if a node lacked its number or address, so the next pass looks again. */
 export function planNodes(
   snapshot: Snapshot,
   pools: NetworkPools,
   backlog: BacklogView,
   problems: Problems,
-): { readonly nodes: readonly Node[]; readonly hasOpenNodes: boolean } {
-  if (!backlog.hasOpenNodes) return ALL_CURRENT;
+): { readonly nodes: readonly Node[]; readonly mustCheckNodes: boolean } {
+  if (!backlog.mustCheckNodes) return ALL_CURRENT;
   const network = findIngressNetwork(snapshot);
   const nodes = snapshot.list("node");
   const subnets = network?.ipam.config.map(({ subnet }) => subnet) ?? [];
@@ -53,5 +53,5 @@ export function planNodes(
       ...defined({ index, ingressAddress }),
     });
   }
-  return { nodes: changed, hasOpenNodes: true };
+  return { nodes: changed, mustCheckNodes: true };
 }

@@ -104,7 +104,7 @@ function allocated(
   backlog: BacklogView,
   serviceID: string,
 ): ServiceEndpoint | undefined {
-  if (backlog.openServices.has(serviceID)) return undefined;
+  if (backlog.servicesToCheck.has(serviceID)) return undefined;
   const service = snapshot.get("service", serviceID);
   if (service === undefined) return undefined;
   const refusal = backlog.refusedServices.get(serviceID);
@@ -118,7 +118,7 @@ function allocated(
 
 /**
  * Gives newly published ports to the tasks that keep running. Looks only at changed services. A service whose tasks do
- * not fit into this pass stays open for the next one.
+ * not fit into this pass is left for the next one.
  */
 export function planPublishedLater(snapshot: Snapshot, endpoints: EndpointsByService) {
   const all = [...endpoints.values()].flatMap(({ service, result, isChanged }) => {

@@ -113,8 +113,8 @@ export class Usage {
 
   /** Objects that cannot be read, and services without an endpoint. */
   get problems(): readonly string[] {
-    const { refusedServices, openServices } = this.#backlog;
-    const refused = [...refusedServices].filter(([id]) => !openServices.has(id));
+    const { refusedServices, servicesToCheck } = this.#backlog;
+    const refused = [...refusedServices].filter(([id]) => !servicesToCheck.has(id));
     return [...this.#unreadable.values(), ...refused.map(([, { problem }]) => problem)];
   }
 
@@ -136,9 +136,9 @@ export class Usage {
       // A service without a readable definition is examined, and refused.
       const networks = spec?.taskTemplate === undefined ? undefined : networkConfigsOf(spec);
       const isUser = networks?.some(({ target }) => targets.has(target)) ?? true;
-      if (isUser || isIngressNetwork) this.#backlog.openService(id);
+      if (isUser || isIngressNetwork) this.#backlog.checkService(id);
     }
-    this.#backlog.hasOpenNodes = true;
+    this.#backlog.mustCheckNodes = true;
     return true;
   }
 
@@ -146,9 +146,9 @@ export class Usage {
     const changes = changesOf("service", now, this.#seen);
     for (const [at, { old, value }] of changes.entries()) {
       if (at % OBJECTS_PER_PART === OBJECTS_PER_PART - 1) yield;
-      if (value !== undefined) this.#backlog.openServices.set(value.id, true);
+      if (value !== undefined) this.#backlog.servicesToCheck.set(value.id, true);
       else if (old !== undefined) {
-        this.#backlog.openServices.delete(old.id);
+        this.#backlog.servicesToCheck.delete(old.id);
         this.#backlog.refusedServices.delete(old.id);
       }
       if (old !== undefined) this.#release(old, () => usesOfService(old));
@@ -200,7 +200,7 @@ export class Usage {
       if (old !== undefined) this.#release(old, () => usesOf(old));
       if (value !== undefined) this.#record(kind, value, () => usesOf(value));
     }
-    if (kind === "node") this.#backlog.hasOpenNodes ||= changes.length > 0;
+    if (kind === "node") this.#backlog.mustCheckNodes ||= changes.length > 0;
     return changes.length > 0;
   }
 
@@ -239,7 +239,7 @@ export class Usage {
     const [first] = others;
     if (first === undefined) this.#publishers.delete(key);
     else this.#publishers.set(key, others);
-    if (others.length === 1 && first?.sharer) this.#backlog.openService(first.service.id);
+    if (others.length === 1 && first?.sharer) this.#backlog.checkService(first.service.id);
   }
 }
 

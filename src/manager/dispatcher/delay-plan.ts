@@ -17,7 +17,7 @@ export interface StopDelay {
   /** Monotonic milliseconds. */
   readonly until: number;
   /** The end of the wait for nodes without a session. */
-  readonly absentUntil: number;
+  readonly sessionlessUntil: number;
   /** A node that connects later does not begin the delay again. */
   readonly isLifted: boolean;
 }
@@ -45,10 +45,10 @@ export function planDelays(before: DelaysByTask, facts: DelayFacts): DelaysByTas
     const delay = before.get(taskID) ?? {
       revision: facts.revision,
       until: facts.now + CONFIRMATION_MS_MAX,
-      absentUntil: facts.now + (facts.isLast(taskID) ? LAST_TASK_MS_MAX : CONFIRMATION_MS_MAX),
+      sessionlessUntil: facts.now + (facts.isLast(taskID) ? LAST_TASK_MS_MAX : CONFIRMATION_MS_MAX),
       isLifted: false,
     };
-    const isExpecting = facts.now < Math.min(facts.expectedUntil, delay.absentUntil);
+    const isExpecting = facts.now < Math.min(facts.expectedUntil, delay.sessionlessUntil);
     const isConfirmed = !isExpecting && confirmed >= delay.revision;
     const isLifted = delay.isLifted || isConfirmed || facts.now >= delay.until;
     after.set(taskID, { ...delay, isLifted });
@@ -77,9 +77,9 @@ export function nextDelayDeadline(
 ): number | undefined {
   const deadlines = [...delays.values()]
     .filter((delay) => !delay.isLifted)
-    .map(({ until, absentUntil }) => {
-      const absentEnd = Math.min(expectedUntil, absentUntil);
-      return now < absentEnd ? absentEnd : until;
+    .map(({ until, sessionlessUntil }) => {
+      const sessionlessEnd = Math.min(expectedUntil, sessionlessUntil);
+      return now < sessionlessEnd ? sessionlessEnd : until;
     });
   return deadlines.length === 0 ? undefined : Math.min(...deadlines);
 }

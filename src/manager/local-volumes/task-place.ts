@@ -13,7 +13,7 @@ import { type Copy, copiesOf } from "./copies.ts";
 import { type NewUsers, type Rank, rankedNodes } from "./copy-ranking.ts";
 import { freezeOf } from "./move-marks.ts";
 import { claimKeyOf, claimKeysOn, claimsMadeBy, hasClaimOn } from "./volume-claims.ts";
-import { policyOf } from "./volume-policy.ts";
+import { volumePolicyOf } from "./volume-policy.ts";
 
 export type TaskPlace =
   /** No volume binds the task. */
@@ -36,7 +36,7 @@ export function placeOf(snapshot: Snapshot, task: Task, newUsers?: NewUsers): Ta
   const move = freezeOf(snapshot, task);
   if (move !== undefined) return { kind: "wait", reason: "move", move };
   if (followedVolumesOf(task).length === 0) return FREE;
-  const policy = policyOf(snapshot, task.serviceAnnotations.labels);
+  const policy = volumePolicyOf(snapshot, task.serviceAnnotations.labels);
   const needed = policy === "leave" ? [] : neededCopiesOf(snapshot, task);
   // A move may be filling the missing copy again.
   const isMissing = ({ state }: Copy) => state === "missing" || state === "partial";

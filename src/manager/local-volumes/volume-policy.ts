@@ -12,7 +12,7 @@ import { claimantsIn } from "./volume-claims.ts";
 export type ServicePolicy = VolumePolicy | "stay-unless-down";
 
 /** A service's own labels win. A cluster that has not chosen behaves as Docker Swarm does. */
-export function policyOf(snapshot: Snapshot, labels: Labels): ServicePolicy {
+export function volumePolicyOf(snapshot: Snapshot, labels: Labels): ServicePolicy {
   const own = LABELS.volumes.of(labels);
   if (own !== undefined) return own;
   if (chosenPolicy(snapshot) !== "stay" || !followsVolumes(labels)) return "leave";
@@ -21,7 +21,7 @@ export function policyOf(snapshot: Snapshot, labels: Labels): ServicePolicy {
 
 /** Whether neither a drain nor the loss of a volume starts the service's tasks without their data. */
 export function staysWithVolumes(snapshot: Snapshot, labels: Labels): boolean {
-  return policyOf(snapshot, labels) !== "leave";
+  return volumePolicyOf(snapshot, labels) !== "leave";
 }
 
 export function chosenPolicy(snapshot: Snapshot): VolumePolicy | undefined {

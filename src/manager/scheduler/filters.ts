@@ -18,7 +18,7 @@ import { closedCopyOn } from "../local-volumes/closed-copies.ts";
 import { hasEncryption, whyNotEncrypting } from "../store/queries/encryption.ts";
 import { devicePathsOf } from "../store/queries/wanted-devices.ts";
 import type { Snapshot } from "../store/store.ts";
-import { hostPortsOf, type NodeInfo, reservationsOf } from "./node-info.ts";
+import { fixedHostPortsOf, type NodeInfo, reservationsOf } from "./node-info.ts";
 import { needsVolumes, type VolumeUses } from "./volume-uses.ts";
 
 /** The exact reason why a node cannot take a task. */
@@ -171,7 +171,7 @@ const presentDevices: FilterFactory = ({ spec }) => {
 };
 
 const hostPort: FilterFactory = (task) => {
-  const ports = hostPortsOf(task);
+  const ports = fixedHostPortsOf(task);
   if (ports.length === 0) return undefined;
   return {
     accepts: (info) => !ports.some((port) => info.hasHostPort(port)),

@@ -60,7 +60,7 @@ export class NodeInfo {
     usage.memory -= memoryBytes;
     for (const one of assigned)
       usage.generic = usage.generic.toSpliced(usage.generic.indexOf(one), 1);
-    for (const port of hostPortsOf(task)) usage.hostPorts.delete(hostPortKey(port));
+    for (const port of fixedHostPortsOf(task)) usage.hostPorts.delete(hostPortKey(port));
     usage.wanted -= 1;
     usage.byService.set(task.serviceID, this.tasksOfService(task.serviceID) - 1);
   }
@@ -137,7 +137,7 @@ function addTask(usage: OwnUsage, task: Task): void {
   usage.memory += memoryBytes;
   const { assignedGenericResources: assigned = [] } = task;
   if (assigned.length > 0) usage.generic = [...usage.generic, ...assigned];
-  for (const port of hostPortsOf(task)) usage.hostPorts.add(hostPortKey(port));
+  for (const port of fixedHostPortsOf(task)) usage.hostPorts.add(hostPortKey(port));
   if (!isWanted(task)) return;
   usage.wanted += 1;
   usage.byService.set(task.serviceID, (usage.byService.get(task.serviceID) ?? 0) + 1);
@@ -158,7 +158,7 @@ export function reservationsOf(task: Task): Resources {
 }
 
 /** Host-mode ports with a fixed number. Without one, each task gets a random port. */
-export function hostPortsOf(task: Task): readonly PortConfig[] {
+export function fixedHostPortsOf(task: Task): readonly PortConfig[] {
   const { endpoint, spec } = task;
   // A task on its host's own network gets no allocated ports. It uses the ports in its service's spec.
   const ports = (isOnHostNetwork(spec) ? endpoint?.spec.ports : endpoint?.ports) ?? [];

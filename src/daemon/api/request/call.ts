@@ -105,7 +105,7 @@ export interface ApiRoute {
   /** Whether it changes only the cluster's state, which the leader does. */
   readonly isChange?: true;
   /** Whether a request that has reached no manager, or has lost its answer, is sent again for a few seconds. */
-  readonly isRepeated?: true;
+  readonly isSafeToRepeat?: true;
   readonly needs: Prerequisite;
   /** Runs first, and only on the node that the client has called. It may add headers for the leader. */
   readonly prepare?: (call: ApiCall) => Promise<void>;

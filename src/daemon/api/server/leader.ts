@@ -37,8 +37,8 @@ export async function answerByLeader(
     isChange,
     needs,
     prepare,
-    isRepeated,
-  }: Pick<ApiRoute, "handle" | "isChange" | "isRepeated" | "needs" | "prepare">,
+    isSafeToRepeat,
+  }: Pick<ApiRoute, "handle" | "isChange" | "isSafeToRepeat" | "needs" | "prepare">,
   call: ApiCall,
 ): Promise<Answer> {
   const { backend } = call.context;
@@ -67,7 +67,7 @@ export async function answerByLeader(
   } catch (error) {
     if (!(error instanceof NotLeaderError) || call.response.headersSent) throw error;
     call.response.removeHeader(WARNING_HEADER);
-    if (!isForwarded) return await passToLeader(call, isRepeated);
+    if (!isForwarded) return await passToLeader(call, isSafeToRepeat);
     refuseForwarded(call.response);
     return undefined;
   }
@@ -102,9 +102,9 @@ export async function askLeader(call: ApiCall): Promise<unknown> {
   return jsonOf({ body });
 }
 
-async function passToLeader(call: ApiCall, isRepeated = false): Promise<undefined> {
+async function passToLeader(call: ApiCall, isSafeToRepeat = false): Promise<undefined> {
   const { response } = call;
-  const answer = await sendToLeader(call, isRepeated);
+  const answer = await sendToLeader(call, isSafeToRepeat);
   const headers = Object.entries(answer.headers).filter(([name]) => !HOP_HEADERS.includes(name));
   response.writeHead(answer.statusCode ?? 500, Object.fromEntries(headers));
   // A log may have no lines for long, and its reader waits for the headers.
@@ -115,7 +115,7 @@ async function passToLeader(call: ApiCall, isRepeated = false): Promise<undefine
 
 async function sendToLeader(
   { context, request, response, url, signal }: ApiCall,
-  isRepeated = false,
+  isSafeToRepeat = false,
 ): Promise<IncomingMessage> {
   const { backend, clock } = context;
   const body = await readBody(request, response);
@@ -134,7 +134,8 @@ async function sendToLeader(
       await backend.caughtUp(Number(answer.headers[REVISION_HEADER] ?? 0));
       return answer;
     } catch (error) {
-      const isLost = isRepeated && error instanceof UnavailableError && clock.monotonic() <= until;
+      const isLost =
+        isSafeToRepeat && error instanceof UnavailableError && clock.monotonic() <= until;
       if (!(error instanceof NotLeaderError) && !isLost) throw error;
       if (clock.monotonic() > until) throw new SystemError(NO_LEADER_MESSAGE, { cause: error });
       await delay(clock, "leader", retryMs, signal);

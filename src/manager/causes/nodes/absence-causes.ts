@@ -4,15 +4,15 @@ import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import { presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import { isJob, type Node, type Service, type Task } from "../../../shared/cluster/objects.ts";
 import {
-  awaitsDaemon,
   awaitsNode,
   failoverOf,
-  isOriginal,
+  isJobOutcomeUnknown,
+  mayReclaimSlot,
 } from "../../../shared/cluster/tasks/failover.ts";
 import { isInPhase, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { mayBeReplaced } from "../../local-volumes/dismissals.ts";
 import { hasClaimOn } from "../../local-volumes/volume-claims.ts";
-import { policyOf, staysWithVolumes } from "../../local-volumes/volume-policy.ts";
+import { staysWithVolumes, volumePolicyOf } from "../../local-volumes/volume-policy.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { type Cause, cause } from "../cause.ts";
 import { concerning, isGlobal, nodeOf, type Subject } from "../subject.ts";
@@ -82,13 +82,13 @@ function wayOut(snapshot: Snapshot, service: Service, nodes: readonly Node[]): s
 
 /** The limit comes first, because `docker service ps` shortens errors. */
 function waitOf(snapshot: Snapshot, task: Task, node: Node): string {
-  if (isOriginal(task, node)) return "its node has the data: the task returns with it";
-  if (awaitsNode(task, node) && awaitsDaemon(task, node))
+  if (mayReclaimSlot(task, node)) return "its node has the data: the task returns with it";
+  if (awaitsNode(task, node) && isJobOutcomeUnknown(task, node))
     return "the job waits for its node's daemon to report its result";
   if (!awaitsNode(task, node)) return "its node does not answer";
   const { labels } = task.serviceAnnotations;
   const waits = "the task waits for its node";
-  if (policyOf(snapshot, labels) === "stay" && hasClaimOn(node, task))
+  if (volumePolicyOf(snapshot, labels) === "stay" && hasClaimOn(node, task))
     return LABELS.volumes.isSet(labels)
       ? `${LABELS.volumes.name}=stay: ${waits}`
       : `${waits}, which has its data`;

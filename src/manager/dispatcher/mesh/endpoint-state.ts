@@ -5,10 +5,10 @@ import type { AttachmentID, TaskID } from "../../../base/ids.ts";
 import { nodeStateOf, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Node, Task } from "../../../shared/cluster/objects.ts";
 import {
+  clientsAwaitSuccessor,
   hasEnded,
   isInPhase,
   isWanted,
-  restartsSoon,
 } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { type MeshEndpoint } from "../../../shared/mesh/mesh.ts";
 import type { OnDamage } from "../damaged-objects.ts";
@@ -107,7 +107,7 @@ export function asEndpoint(attachmentID: AttachmentID): TaskID {
 export function interruptionOf(tasks: readonly Task[]): { readonly interrupted?: true } {
   const isInterrupted = tasks.some((task) => {
     if (!isWanted(task)) return false;
-    if (hasEnded(task) || task.status.interrupted === true) return restartsSoon(task);
+    if (hasEnded(task) || task.status.interrupted === true) return clientsAwaitSuccessor(task);
     return task.orchestration?.isAwaited === true && task.status.state !== "running";
   });
   return isInterrupted ? { interrupted: true } : {};

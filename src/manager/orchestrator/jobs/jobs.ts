@@ -11,7 +11,7 @@ import {
   isWanted,
   phaseOf,
 } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { awaitsItsNode, failoverStep } from "../placement/failover.ts";
+import { awaitsNodeIn, failoverStep } from "../placement/failover.ts";
 import { globalRules, takesGlobalTask } from "../placement/global.ts";
 import { replicatedRules } from "../placement/replicated.ts";
 import {
@@ -40,14 +40,14 @@ export function* jobStep(
   const isGlobal = spec.mode.globalJob !== undefined;
   const rules = isGlobal ? globalRules(context, []) : replicatedRules(context);
   const tasks = failoverStep(context, known, rules);
-  const current = tasks.filter((task) => isOfPresentRun(context, task));
+  const current = tasks.filter((task) => isOfLatestRun(context, task));
   const mayFinish = (task: Task) =>
     isInPhase(task, "starting", "running") &&
     task.desiredState === "running" &&
     !rules.mustLeave(task) &&
     (allowsOverlap(context.service) || isRepeatedUnchanged(context, task));
   const past = tasks
-    .filter((task) => !isOfPresentRun(context, task))
+    .filter((task) => !isOfLatestRun(context, task))
     .map((task) => (mayFinish(task) ? task : retired(task)));
   yield;
   const isRepair: Limits = ({ kind }) => kind !== "outdated" && kind !== "startable";
@@ -89,9 +89,9 @@ function startStep(
 /** Creates tasks for slots without one in this iteration, up to the job's limit. */
 function beginSlots(context: ServiceContext, tasks: readonly Task[]): readonly Task[] {
   const { totalCompletions = 0, maxConcurrent = 0 } = context.service.spec.mode.replicatedJob ?? {};
-  const current = tasks.filter((task) => isOfPresentRun(context, task));
+  const current = tasks.filter((task) => isOfLatestRun(context, task));
   // A task of an earlier iteration may still run on an absent node.
-  const waiting = tasks.filter((task) => awaitsItsNode(context, task));
+  const waiting = tasks.filter((task) => awaitsNodeIn(context, task));
   const taken = new Set([...current, ...waiting].map(({ slot }) => slot));
   const room =
     maxConcurrent -
@@ -113,7 +113,7 @@ function beginSlots(context: ServiceContext, tasks: readonly Task[]): readonly T
  * has to be repeated.
  */
 function beginOnNodes(context: ServiceContext, tasks: readonly Task[]): readonly Task[] {
-  const current = tasks.filter((task) => isOfPresentRun(context, task));
+  const current = tasks.filter((task) => isOfLatestRun(context, task));
   const last = new Map(current.toSorted(byAge).map((task) => [task.nodeID, task]));
   const taken = new Set(
     [...current.filter(isCompleteJob), ...last.values()]
@@ -142,6 +142,6 @@ function retired(task: Task): Task {
   return endedAs(phaseOf(task) === "exited" ? "unneeded" : "superseded", task);
 }
 
-function isOfPresentRun({ service }: ServiceContext, task: Task): boolean {
+function isOfLatestRun({ service }: ServiceContext, task: Task): boolean {
   return task.jobIteration === service.jobStatus?.jobIteration && task.desiredState !== "remove";
 }

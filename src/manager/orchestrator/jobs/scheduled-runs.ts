@@ -7,7 +7,7 @@ import { presenceIn } from "../../../shared/cluster/nodes/node-state.ts";
 import type { JobStatus, ScheduleStatus, Service, Task } from "../../../shared/cluster/objects.ts";
 import { type Schedule, scheduleOf } from "../../../shared/cluster/services/schedule.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { awaitsItsNode } from "../placement/failover.ts";
+import { awaitsNodeIn } from "../placement/failover.ts";
 import type { ServiceContext } from "../service-context.ts";
 
 /** Timers do not follow a step of the clock, so the time of day is read at least this often. */
@@ -26,7 +26,7 @@ export function scheduleStep(context: ServiceContext, tasks: readonly Task[]): S
   if (jobStatus?.schedule === undefined) return service;
   const schedule = scheduleOf(service.spec.labels);
   const unfinished = tasks.filter(
-    (task) => task.status.state !== "complete" && (isWanted(task) || awaitsItsNode(context, task)),
+    (task) => task.status.state !== "complete" && (isWanted(task) || awaitsNodeIn(context, task)),
   );
   const isRunOver = jobStatus.schedule.run === "open" && unfinished.length === 0;
   const status = isRunOver
@@ -62,7 +62,7 @@ function wouldOverlap(
 ): boolean {
   if (overlap === "replace") return false;
   const counted = unfinished.filter(
-    (task) => awaitsItsNode(context, task) || presenceIn(context.nodes, task) !== "absent",
+    (task) => awaitsNodeIn(context, task) || presenceIn(context.nodes, task) !== "absent",
   );
   const runs = new Set(counted.map(({ jobIteration }) => jobIteration));
   return runs.size >= (overlap === "allow" ? RUNS_AT_ONCE_MAX : 1);

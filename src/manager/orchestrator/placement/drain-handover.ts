@@ -16,7 +16,7 @@ import { keepsData } from "../../../shared/cluster/tasks/failover.ts";
 import { isServing, isWanted, phaseOf } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { PlacementRules, ServiceContext } from "../service-context.ts";
 import { isRefusalFinal, lacksAddress } from "../updates/missing-room.ts";
-import { mayReclaim } from "./failover.ts";
+import { mayReclaimSlotIn } from "./failover.ts";
 
 /** After this the task is stopped, even if its successor does not run. */
 export const HANDOVER_MS_MAX = 60_000;
@@ -53,12 +53,12 @@ export function handoverOf(
     const leaving = wanted
       .filter(mustLeave)
       .toSorted((a, b) => Number(isUnhealthy(a)) - Number(isUnhealthy(b)));
-    const original = leaving.find((each) => mayReclaim(context, each));
+    const original = leaving.find((each) => mayReclaimSlotIn(context, each));
     const serving = original ?? leaving.find(canGoOn) ?? leaving.find(mayComeBack);
     if (task !== (serving ?? leaving[0])) return "stop";
     return serving === undefined ? "stop first" : "start first";
   }
-  if (mayReclaim(context, task)) return "wait";
+  if (mayReclaimSlotIn(context, task)) return "wait";
   if (staying.some(({ status }) => status.state === "running")) return "stop";
   if (mayComeBack(task)) return "wait";
   if (!canGoOn(task)) return "stop";

@@ -6,11 +6,11 @@ import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
 import { nodeStateOf, presenceIn } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Node, Orchestration, Task } from "../../../shared/cluster/objects.ts";
 import {
-  awaitsDaemon,
   awaitsNode,
   failoverMsOf,
-  isOriginal,
+  isJobOutcomeUnknown,
   makesHome,
+  mayReclaimSlot,
 } from "../../../shared/cluster/tasks/failover.ts";
 import { isWanted, phaseOf } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { homesOf } from "../../local-volumes/task-place.ts";
@@ -26,7 +26,7 @@ export function failoverStep(
   { mustLeave }: Pick<PlacementRules, "mustLeave">,
 ): readonly Task[] {
   const isBack = (task: Task) =>
-    isOriginal(task, nodeOf(context, task)) &&
+    mayReclaimSlot(task, nodeOf(context, task)) &&
     presenceIn(context.nodes, task) !== "absent" &&
     !mustLeave(task);
   const replacements = slotsOf(tasks).flatMap(({ wanted }) => {
@@ -60,7 +60,7 @@ function noteWait({ nodes, deadlines }: ServiceContext, task: Task): Task {
   const isWaitOver =
     hasNoData ||
     !awaitsNode(task, nodes.get(nodeID)) ||
-    (!awaitsDaemon(task, nodes.get(nodeID)) &&
+    (!isJobOutcomeUnknown(task, nodes.get(nodeID)) &&
       deadlines.hasLasted(nodeID, failoverMsOf(task, nodes.get(nodeID))));
   return isWaitOver ? noted(task, { isGivenUp: true }) : task;
 }
@@ -95,13 +95,13 @@ export function isRefusedAtHome({ deadlines }: ServiceContext, task: Task, node:
 }
 
 /** Whether the task keeps others out of its slot until its node returns. */
-export function awaitsItsNode(context: ServiceContext, task: Task): boolean {
+export function awaitsNodeIn(context: ServiceContext, task: Task): boolean {
   return awaitsNode(task, nodeOf(context, task));
 }
 
 /** Whether the task stays wanted beside its replacement, because its absent node has the data. */
-export function mayReclaim(context: ServiceContext, task: Task): boolean {
-  return isOriginal(task, nodeOf(context, task));
+export function mayReclaimSlotIn(context: ServiceContext, task: Task): boolean {
+  return mayReclaimSlot(task, nodeOf(context, task));
 }
 
 function nodeOf({ nodes }: ServiceContext, task: Task): Node | undefined {

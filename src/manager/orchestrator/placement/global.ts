@@ -16,7 +16,7 @@ import { isLastToServe } from "./drain-handover.ts";
 
 /**
  * A task is never replaced on another node, and waits for an absent one. No task starts on a paused node. `tasks` are
- * those of which the last serving one may have to continue. A job has none.
+ * those of which the last serving one may have to continue. A job passes an empty list.
  */
 export function globalRules(context: ServiceContext, tasks: readonly Task[]): PlacementRules {
   const nodeOf = (task: Task) => context.nodes.get(task.nodeID ?? "");

@@ -8,7 +8,7 @@ import type { Snapshot } from "../../store/store.ts";
 import { isDirty, type PlacementRules, type ServiceContext } from "../service-context.ts";
 import { slotKeyOf } from "../slots/slots.ts";
 
-interface User {
+interface MountingTask {
   readonly task: Task;
   readonly attachment: VolumeAttachment;
 }
@@ -19,7 +19,7 @@ export function withVolumes(
   snapshot: Snapshot,
   rules: PlacementRules,
 ): PlacementRules {
-  let users: ReadonlyMap<string, readonly User[]> | undefined;
+  let users: ReadonlyMap<string, readonly MountingTask[]> | undefined;
   const hasLost = (task: Task, attachment: VolumeAttachment) => {
     const volume = snapshot.get("volume", attachment.id);
     if (volume === undefined) return false;
@@ -56,7 +56,9 @@ function usersByVolume(context: ServiceContext, snapshot: Snapshot) {
   const users = snapshot
     .list("task")
     .filter((task) => task.volumes !== undefined && usesItsVolumes(context, task))
-    .flatMap((task) => task.volumes?.map((attachment): User => ({ task, attachment })) ?? []);
+    .flatMap(
+      (task) => task.volumes?.map((attachment): MountingTask => ({ task, attachment })) ?? [],
+    );
   return Map.groupBy(users, ({ attachment }) => attachment.id);
 }
 

@@ -9,14 +9,14 @@ import { isEndedByPolicy } from "../slots/restart-policy.ts";
 import { afterEnding } from "../slots/slot-state.ts";
 import { type Slot, slotsOf } from "../slots/slots.ts";
 import { stillFitsNode } from "./constraint-enforcer.ts";
-import { atAbsentHome, atHomeOf, awaitsItsNode, isRefusedAtHome } from "./failover.ts";
+import { atAbsentHome, atHomeOf, awaitsNodeIn, isRefusedAtHome } from "./failover.ts";
 
-/** A task leaves a node that is removed, down, drained or unsuitable, and another one takes its slot. */
+/** A task loses its slot if it is orphaned, absent beyond its failover time, or on a drained or unsuitable node. */
 export function replicatedRules(context: ServiceContext): PlacementRules {
   const { nodes, service, tasksOfNode } = context;
   return {
     mustLeave: (task) => {
-      if (task.nodeID === undefined || awaitsItsNode(context, task)) return false;
+      if (task.nodeID === undefined || awaitsNodeIn(context, task)) return false;
       if (task.orchestration?.isDismissed === true) return true;
       const { nodeID } = task;
       const node = nodes.get(nodeID);
@@ -53,7 +53,7 @@ export function atEarlierHomes(
   added: readonly Task[],
 ): readonly Task[] {
   const waiting = new Map(
-    tasks.filter((task) => awaitsItsNode(context, task)).map((task) => [task.slot, task]),
+    tasks.filter((task) => awaitsNodeIn(context, task)).map((task) => [task.slot, task]),
   );
   return added.map((task) => atAbsentHome(context, atHomeOf(waiting.get(task.slot), task)));
 }

@@ -1,6 +1,6 @@
 /**
  * Deletes tasks that are not needed any more: ended ones that should be removed, and a slot's oldest ones beyond the
- * cluster's history limit. A task that may still run is never deleted.
+ * cluster's history limit. A task that may still run is deleted only if it is orphaned.
  */
 
 import type { Clock } from "../../../base/clock.ts";
@@ -154,8 +154,8 @@ function planReaping(snapshot: Snapshot, serviceID: string, limit: number): read
   const service = snapshot.get("service", serviceID);
   const updated = isUnderWay(service?.updateStatus) ? service : undefined;
   // The usual slot has one task, which stays.
-  const isCrowded = ({ tasks }: Slot) => tasks.length > 1 || tasks.some((task) => !isWanted(task));
-  for (const { tasks } of slotsOf(all).filter(isCrowded)) {
+  const hasHistory = ({ tasks }: Slot) => tasks.length > 1 || tasks.some((task) => !isWanted(task));
+  for (const { tasks } of slotsOf(all).filter(hasHistory)) {
     const last = tasks.at(-1);
     // Keeps a slot's last task even if its node is gone. Without this record the slot would start again.
     const isEnd = (task: Task) => task === last && task.slot !== undefined && hasEnded(task);
@@ -167,13 +167,13 @@ function planReaping(snapshot: Snapshot, serviceID: string, limit: number): read
     if (limit < 0) continue;
     const kept = tasks.filter((task) => !isLost(task) && !isCancelled(task));
     const proof = updated && recordedProofOf(updated, tasks);
-    removed.push(...surplus(kept, limit).filter((task) => task !== proof?.task));
+    removed.push(...excessHistory(kept, limit).filter((task) => task !== proof?.task));
   }
   return removed;
 }
 
 /** The limit includes the running task. The newest task is always kept, since it records how the slot ended. */
-function surplus(slot: readonly Task[], limit: number): readonly Task[] {
+function excessHistory(slot: readonly Task[], limit: number): readonly Task[] {
   const excess = slot.length - Math.max(1, limit);
   if (excess <= 0) return [];
   const isHistory = (task: Task) => phaseOf(task) === "history";

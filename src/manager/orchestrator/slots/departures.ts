@@ -10,7 +10,7 @@ import { handoverOf, lastToLeave } from "../placement/drain-handover.ts";
 import { isDirty, type ServiceContext, type SlotContext } from "../service-context.ts";
 import { nextVersionOf } from "../updates/next-version.ts";
 import { takesSlotSoon } from "../updates/takeover.ts";
-import { isRestartDelayOver, policyOf, shouldRestart } from "./restart-policy.ts";
+import { isRestartDelayOver, restartPolicyOf, shouldRestart } from "./restart-policy.ts";
 import type { SlotState } from "./slot-state.ts";
 import { isCompleteJob, isStored, type Slot } from "./slots.ts";
 
@@ -49,7 +49,7 @@ function leavingOf(context: SlotContext, slot: Slot, task: Task): SlotState | un
   if (keptServing(context).includes(task)) return undefined;
   if (!rules.mayReplace(task))
     return phaseOf(task) === "exited" ? unneeded(task) : { kind: "closed", task };
-  if (policyOf(task).condition === "none")
+  if (restartPolicyOf(task).condition === "none")
     return mayEndThere(context, task) ? undefined : unneeded(task);
   if (task.status.state === "complete" && isOneShot(task)) return unneeded(task);
   const end = presenceIn(nodes, task) === "absent" ? endOfReplacement(slot) : undefined;
@@ -93,7 +93,7 @@ function unneeded(task: Task): SlotState {
  */
 function hasEndedWithNode(task: Task): boolean {
   if (task.status.state === "complete" && isOneShot(task)) return false;
-  return task.orchestration?.wasAway === true && policyOf(task).condition !== "none";
+  return task.orchestration?.wasAway === true && restartPolicyOf(task).condition !== "none";
 }
 
 /**

@@ -9,12 +9,12 @@ import {
   type Task,
 } from "../../../shared/cluster/objects.ts";
 import { isSameTemplate } from "../../../shared/cluster/tasks/task-dirty.ts";
-import { restartsSoon } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { clientsAwaitSuccessor } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { ServiceContext, SlotOrNode } from "../service-context.ts";
 import { keptPorts } from "../updates/awaited-ports.ts";
 import { nextVersionOf, type Occasion } from "../updates/next-version.ts";
 import { countsAfter, dueMsOf, keptCounts } from "./restart-counts.ts";
-import { isRestartDelayOver, policyOf, restartDelayMsOf } from "./restart-policy.ts";
+import { isRestartDelayOver, restartDelayMsOf, restartPolicyOf } from "./restart-policy.ts";
 import type { Slot } from "./slots.ts";
 
 interface NewTaskInit {
@@ -73,7 +73,7 @@ export function restarted(
       ...task,
       orchestration: { origin: "update", isExcused: true, ...keptPorts(predecessor) },
     };
-  const { maxAttempts = 0 } = policyOf(task);
+  const { maxAttempts = 0 } = restartPolicyOf(task);
   const earlier = keptCounts(predecessor, task).restarts ?? [];
   const attempts = predecessor.status.interrupted === true ? earlier : [...earlier, now];
   const orchestration: Orchestration = {
@@ -83,7 +83,7 @@ export function restarted(
     ...keptPorts(predecessor),
     // More recorded attempts would not change the result.
     ...defined({ restarts: maxAttempts > 0 ? attempts.slice(-maxAttempts) : undefined }),
-    ...present({ isAwaited: restartsSoon(predecessor) }),
+    ...present({ isAwaited: clientsAwaitSuccessor(predecessor) }),
   };
   return { ...task, orchestration };
 }
@@ -91,7 +91,7 @@ export function restarted(
 /** Clients also continue to wait if the task that they wait for moves before it has run. */
 function isAwaitedAfter(task: Task): boolean {
   const hasRun = isTaskStateAtLeast(task.status.state, "running");
-  return hasRun ? restartsSoon(task) : task.orchestration?.isAwaited === true;
+  return hasRun ? clientsAwaitSuccessor(task) : task.orchestration?.isAwaited === true;
 }
 
 /** The successor of a task that has to leave its node. This does not count as an attempt. */

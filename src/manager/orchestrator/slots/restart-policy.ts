@@ -3,13 +3,13 @@
 import { millisecondsOf } from "../../../base/text/duration.ts";
 import type { RestartPolicy, Service, Task } from "../../../shared/cluster/objects.ts";
 import { DEFAULT_RESTART_DELAY_MS } from "../../../shared/cluster/services/service-defaults.ts";
-import { restartsAtOnce } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { skipsRestartDelay } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { ServiceContext } from "../service-context.ts";
 import type { Slot } from "./slots.ts";
 
 /** Whether the restart policy requests another task after this one has ended. */
 export function shouldRestart(task: Task): boolean {
-  const { condition, maxAttempts, window } = policyOf(task);
+  const { condition, maxAttempts, window } = restartPolicyOf(task);
   if (condition === "none") return false;
   if (condition === "on-failure" && task.status.state === "complete") return false;
   if (!maxAttempts || task.status.interrupted === true) return true;
@@ -41,11 +41,11 @@ export function isRestartDelayOver({ deadlines }: ServiceContext, task: Task): b
 }
 
 export function restartDelayMsOf(task: Task): number {
-  if (restartsAtOnce(task)) return 0;
-  const { delay } = policyOf(task);
+  if (skipsRestartDelay(task)) return 0;
+  const { delay } = restartPolicyOf(task);
   return delay === undefined ? DEFAULT_RESTART_DELAY_MS : millisecondsOf(delay);
 }
 
-export function policyOf(task: Task): RestartPolicy {
+export function restartPolicyOf(task: Task): RestartPolicy {
   return task.spec.restartPolicy ?? {};
 }

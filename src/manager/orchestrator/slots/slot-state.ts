@@ -1,6 +1,6 @@
 /**
- * The states in which a slot needs an action. These are all reasons for which a slot's task is replaced, stopped or
- * started. plan-slots.ts has the actions that create or start a task.
+ * The states in which a slot needs an action. plan-slots.ts has the actions that create or start a task. Only canaries,
+ * rebalancing and the guard of volumes change a desired state without these states, and the README says why.
  */
 import type { NodeID } from "../../../base/ids.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";

@@ -15,7 +15,7 @@ import {
   phaseOf,
 } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { Deadlines } from "../delays.ts";
-import { awaitsItsNode } from "../placement/failover.ts";
+import { awaitsNodeIn } from "../placement/failover.ts";
 import { isDirty, type ServiceContext, type SlotContext } from "../service-context.ts";
 import { isRestartDelayOver } from "./restart-policy.ts";
 import type { SlotState } from "./slot-state.ts";
@@ -35,7 +35,7 @@ export function startIn(context: SlotContext, slot: Slot): SlotState | undefined
 function isSlotFree(context: SlotContext, task: Task, slot: Slot): boolean {
   const { deadlines, nodes, service } = context;
   if (task.orchestration?.isAtHome === true && presenceIn(nodes, task) === "absent") return false;
-  if (slot.tasks.some((other) => other !== task && awaitsItsNode(context, other))) return false;
+  if (slot.tasks.some((other) => other !== task && awaitsNodeIn(context, other))) return false;
   if (isOneShotService(task) && !mayFollow(context, task, slot)) return false;
   if (isStopFirst(service) && slot.wanted.some((old) => stopsFirst(context, old, task)))
     return false;
@@ -122,7 +122,7 @@ const removedBySlot = onceForEach((context: SlotContext) =>
     context.tasks.filter(
       (task) =>
         task.desiredState === "remove" &&
-        (keepsData(task.spec) || isOneShotService(task) || awaitsItsNode(context, task)),
+        (keepsData(task.spec) || isOneShotService(task) || awaitsNodeIn(context, task)),
     ),
     slotKeyOf,
   ),

@@ -13,7 +13,7 @@ import type { Deadlines } from "../delays.ts";
 import { isDirty, isHeldPrepared, type ServiceContext, type Step } from "../service-context.ts";
 import { afterEnding } from "../slots/slot-state.ts";
 import { slotKeyOf } from "../slots/slots.ts";
-import { isOfPresentSpec, unmetDependencies } from "./dependencies.ts";
+import { isOfLatestSpec, unmetDependencies } from "./dependencies.ts";
 
 /** A deployment counts as written when no service of its stack has changed for this long. */
 const STACK_QUIET_MS = 5_000;
@@ -45,7 +45,7 @@ function mayBeDeploying(snapshot: Snapshot, service: Service, deadlines: Deadlin
   if (stack === undefined || isScheduled(spec) || !LABELS.after.of(spec.labels).some(isOlder))
     return false;
   const hasBegun = (task: Task) =>
-    isWanted(task) && !isDeferred(task) && isOfPresentSpec(snapshot, service, task);
+    isWanted(task) && !isDeferred(task) && isOfLatestSpec(snapshot, service, task);
   if (snapshot.tasksOfService(id).some(hasBegun)) return false;
   const changedMs = services
     .filter((other) => stackOf(other.spec) === stack)

@@ -38,7 +38,7 @@ export function hasFailedForGood(snapshot: Snapshot, service: Service): boolean 
 export function waitingTasks(snapshot: Snapshot, service: Service) {
   const wanted = snapshot.tasksOfService(service.id).filter(isWanted);
   const deferred = wanted.filter(isDeferred);
-  const outdated = wanted.filter((task) => !isOfPresentSpec(snapshot, service, task));
+  const outdated = wanted.filter((task) => !isOfLatestSpec(snapshot, service, task));
   // The old tasks of a one-shot service have ended.
   const isUpdate =
     service.updateStatus?.state === "updating" && (outdated.length > 0 || wanted.length === 0);
@@ -52,7 +52,7 @@ function stateOf(snapshot: Snapshot, service: Service) {
   const nodeOf = ({ nodeID }: Task) => snapshot.get("node", nodeID ?? "");
   const tasks = snapshot
     .tasksOfService(service.id)
-    .filter((task) => isOfPresentSpec(snapshot, service, task));
+    .filter((task) => isOfLatestSpec(snapshot, service, task));
   const mustComplete = isJob(service.spec) || taskTemplate.restartPolicy?.condition === "none";
   const serves = (task: Task) =>
     isWanted(task) && isHealthy(task) && presenceOf(task, nodeOf(task)) !== "absent";
@@ -74,7 +74,7 @@ function stateOf(snapshot: Snapshot, service: Service) {
 }
 
 /** For a job: whether the task is of its present iteration. */
-export function isOfPresentSpec(snapshot: Snapshot, service: Service, task: Task): boolean {
+export function isOfLatestSpec(snapshot: Snapshot, service: Service, task: Task): boolean {
   if (service.jobStatus !== undefined) return task.jobIteration === service.jobStatus.jobIteration;
   return !isTaskDirty(service, task, snapshot.get("node", task.nodeID ?? ""));
 }

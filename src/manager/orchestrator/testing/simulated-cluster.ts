@@ -32,7 +32,7 @@ import {
   type NodeInit,
 } from "../../../shared/cluster/testing/factories.ts";
 import { mustStop } from "../../../shared/protocol/assignment.ts";
-import { hostPortsOf } from "../../scheduler/node-info.ts";
+import { fixedHostPortsOf } from "../../scheduler/node-info.ts";
 import type { Change, Snapshot, Store } from "../../store/store.ts";
 import { createMemoryStore } from "../../store/testing/memory-store.ts";
 import { startControlLoops } from "../control-loops.ts";
@@ -313,7 +313,7 @@ function checkSnapshot(snapshot: Snapshot): void {
   const hostPorts = present
     .filter((task) => isTaskStateAtLeast(task.status.state, "assigned"))
     .flatMap((task) =>
-      hostPortsOf(task).map((port) => `${task.nodeID} ${port.protocol}/${port.publishedPort}`),
+      fixedHostPortsOf(task).map((port) => `${task.nodeID} ${port.protocol}/${port.publishedPort}`),
     );
   assert.equal(
     new Set(hostPorts).size,

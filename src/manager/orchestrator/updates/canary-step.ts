@@ -12,7 +12,7 @@ import {
 } from "../../../shared/cluster/services/canary.ts";
 import { configOf } from "../../../shared/cluster/services/update-config.ts";
 import { isServing, isWanted, phaseOf } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { awaitsItsNode } from "../placement/failover.ts";
+import { awaitsNodeIn } from "../placement/failover.ts";
 import { takesGlobalTask } from "../placement/global.ts";
 import {
   isDirty,
@@ -87,7 +87,7 @@ function hasFailedEarly(context: ServiceContext, task: Task): boolean {
 function mayContinue(context: ServiceContext, task: Task, { mustLeave }: PlacementRules): boolean {
   if (!hasTasks(context.service) || isDirty(context, task) || mustLeave(task)) return false;
   if (phaseOf(task) === "exited") return !isRestartDelayOver(context, task);
-  return presenceIn(context.nodes, task) !== "absent" || awaitsItsNode(context, task);
+  return presenceIn(context.nodes, task) !== "absent" || awaitsNodeIn(context, task);
 }
 
 function hasTasks(service: Service): boolean {
@@ -125,7 +125,7 @@ function slotFor(context: ServiceContext, stable: readonly Task[]): SlotOrNode |
   const slots = slotsOf(stable).filter(({ slotOrNode, tasks }) =>
     "nodeID" in slotOrNode
       ? takesGlobalTask(context, nodes.get(slotOrNode.nodeID))
-      : !tasks.some((task) => awaitsItsNode(context, task)),
+      : !tasks.some((task) => awaitsNodeIn(context, task)),
   );
   const isNext = ({ wanted }: Slot) =>
     wanted.some((task) => isServing(task, nodes) && isDirty(context, task));

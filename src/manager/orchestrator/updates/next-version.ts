@@ -40,7 +40,8 @@ const CRASH_LOOP_FAILURES = 3;
  * 1. Without an unfinished update, and at its turn in one, a slot gets the latest version.
  * 2. Otherwise a successor gets its predecessor's version, unless that version is broken and the latest one is better.
  * 3. A vacant slot gets the stable version, unless that could harm its data or repeat its work.
- * 4. An earlier version that cannot start any more, as without its secret, gives way to the latest one.
+ * 4. An earlier version that cannot start any more, as without its secret, gives way to the latest one. That does not
+ *    happen while the latest one waits for `weft.after`.
  */
 export function nextVersionOf(context: ServiceContext, occasion: Occasion): TaskVersion {
   const { service, awaitsDependencies } = context;
@@ -70,7 +71,7 @@ export function stableService(
   };
 }
 
-function isStableService({ snapshot, service }: ServiceContext): boolean {
+function isPlannedBesideCanary({ snapshot, service }: ServiceContext): boolean {
   return snapshot.get("service", service.id)?.specVersion.index !== service.specVersion.index;
 }
 
@@ -128,7 +129,10 @@ const versionsInUse = onceForEach((context: ServiceContext) => {
   // An update stays paused after a passing failure, even if all slots work with its version.
   const hasRecovered = state === "paused" && isLatestSteady && earlier === undefined;
   const isLatestStable =
-    state === "rollback_started" || hasRecovered || wanted.length === 0 || isStableService(context);
+    state === "rollback_started" ||
+    hasRecovered ||
+    wanted.length === 0 ||
+    isPlannedBesideCanary(context);
   return {
     isLatestSteady,
     stable: isLatestStable ? undefined : (earlier ?? previousVersion(service, tasks)),

@@ -16,9 +16,9 @@ import {
   replacesServingTask,
 } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { holdsRoom } from "../../scheduler/node-info.ts";
-import { awaitsItsNode } from "../placement/failover.ts";
+import { awaitsNodeIn } from "../placement/failover.ts";
 import { isDirty, type ServiceContext } from "../service-context.ts";
-import { policyOf } from "../slots/restart-policy.ts";
+import { restartPolicyOf } from "../slots/restart-policy.ts";
 import type { Slot } from "../slots/slots.ts";
 import { isRefused, lacksRoom } from "./missing-room.ts";
 import type { Proof } from "./proof.ts";
@@ -55,7 +55,7 @@ function staysAbsent(context: ServiceContext, task: Task): boolean {
   if (task.slot === undefined) return true;
   return (
     !isInPhase(task, "pending", "starting") &&
-    (awaitsItsNode(context, task) || policyOf(task).condition === "none")
+    (awaitsNodeIn(context, task) || restartPolicyOf(task).condition === "none")
   );
 }
 

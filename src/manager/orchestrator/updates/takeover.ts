@@ -1,4 +1,4 @@
-/** Reads which tasks of a crowded slot stop, because another one can take over. departures.ts has the leaving tasks. */
+/** Reads which of a slot's wanted tasks stop, because another one can take over. departures.ts has the leaving tasks. */
 
 import { onceForEach } from "../../../base/data/memo.ts";
 import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
@@ -17,7 +17,7 @@ import { followedVolumesOf } from "../../../shared/cluster/volumes/local-volumes
 import { hasClaimOn } from "../../local-volumes/volume-claims.ts";
 import { staysWithVolumes } from "../../local-volumes/volume-policy.ts";
 import { FreedRoom } from "../../scheduler/freed-room.ts";
-import { awaitsItsNode } from "../placement/failover.ts";
+import { awaitsNodeIn } from "../placement/failover.ts";
 import { isDirty, type ServiceContext, type SlotContext } from "../service-context.ts";
 import { isRestartDelayOver } from "../slots/restart-policy.ts";
 import type { SlotState } from "../slots/slot-state.ts";
@@ -106,7 +106,7 @@ function givesWay({ nodes }: ServiceContext, task: Task): boolean {
 
 /** A slot that waits for an absent node keeps its tasks, unless one of them serves. */
 function mayTakeOver(context: SlotContext, { wanted }: Slot, task: Task): boolean {
-  return isServing(task, context.nodes) || !wanted.some((other) => awaitsItsNode(context, other));
+  return isServing(task, context.nodes) || !wanted.some((other) => awaitsNodeIn(context, other));
 }
 
 /** With stop-first: whether the replacement is prepared or needs the old tasks' room, and its delay is over. */

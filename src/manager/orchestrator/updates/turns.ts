@@ -14,7 +14,7 @@ import {
 import { isStopFirst } from "../../../shared/cluster/services/update-config.ts";
 import { keepsData } from "../../../shared/cluster/tasks/failover.ts";
 import { isInPhase, isServing, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { atHomeOf, awaitsItsNode, mayReclaim } from "../placement/failover.ts";
+import { atHomeOf, awaitsNodeIn, mayReclaimSlotIn } from "../placement/failover.ts";
 import { takesGlobalTask } from "../placement/global.ts";
 import {
   isDirty,
@@ -33,7 +33,7 @@ import { isRefused } from "./missing-room.ts";
 
 export function outdatedIn(context: SlotContext, slot: Slot): SlotState | undefined {
   const isFree =
-    isOutdated(context, slot) && !slot.tasks.some((task) => awaitsItsNode(context, task));
+    isOutdated(context, slot) && !slot.tasks.some((task) => awaitsNodeIn(context, task));
   return isFree ? { kind: "outdated" } : undefined;
 }
 
@@ -105,7 +105,7 @@ export function stoppedAtTurn(context: SlotContext, { wanted }: Slot): readonly 
   const needless = isStopFirst(context.service)
     ? wanted.filter((task) => stopsAtOnce(context, task, wanted))
     : supersededEarly(context, wanted);
-  return needless.filter((task) => !mayReclaim(context, task));
+  return needless.filter((task) => !mayReclaimSlotIn(context, task));
 }
 
 /** An update must not separate a task from the data for which it has just waited, unless a constraint requires that. */

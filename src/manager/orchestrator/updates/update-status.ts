@@ -15,7 +15,7 @@ import {
 import { restoredSpec } from "../../../shared/cluster/services/scale-labels.ts";
 import { configOf } from "../../../shared/cluster/services/update-config.ts";
 import { isInPhase } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { awaitsItsNode } from "../placement/failover.ts";
+import { awaitsNodeIn } from "../placement/failover.ts";
 import type { ServiceContext } from "../service-context.ts";
 import type { Slot } from "../slots/slots.ts";
 import { hasMissedPorts, lackText } from "./awaited-ports.ts";
@@ -101,7 +101,7 @@ function isOfUpdate({ specVersion }: Service, task: Task): boolean {
 function stallOf(context: ServiceContext, { judged, outdated }: Progress): string | undefined {
   const { nodes, deadlines } = context;
   const isStuck = (task: Task) =>
-    awaitsItsNode(context, task) &&
+    awaitsNodeIn(context, task) &&
     presenceIn(nodes, task) !== "absent" &&
     deadlines.hasLasted(task.nodeID ?? "", STALL_MS_MAX);
   const starting = judged.filter(

@@ -102,7 +102,7 @@ export function presenceIn(nodes: ReadonlyMap<string, Node>, task: Task): Presen
   return presenceOf(task, nodes.get(task.nodeID ?? ""));
 }
 
-/** Whether the node is not drained, and could start a task now or after it has reconnected. A pause does not count. */
+/** Whether the node is not drained, and could start a task now or after it has reconnected. True for a paused node too. */
 export function canHostTasks(node: Node | undefined): boolean {
   switch (nodeStateOf(node).kind) {
     case "ready":

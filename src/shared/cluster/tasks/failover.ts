@@ -137,13 +137,16 @@ export function awaitsNode(task: Task, node: Node | undefined): boolean {
 }
 
 /** Whether a job has begun on a host that still answers. It runs or is done, and only the absent daemon knows which. */
-export function awaitsDaemon({ jobIteration, status }: Task, node: Node | undefined): boolean {
+export function isJobOutcomeUnknown(
+  { jobIteration, status }: Task,
+  node: Node | undefined,
+): boolean {
   const hasBegun = isTaskStateAtLeast(status.state, "starting") && !isTerminal(status.state);
   return jobIteration !== undefined && hasBegun && nodeStateOf(node).kind === "daemon away";
 }
 
 /** Whether the task's wait is over, and it takes its slot back when its node returns with the data. */
-export function isOriginal(task: Task, node: Node | undefined): boolean {
+export function mayReclaimSlot(task: Task, node: Node | undefined): boolean {
   const { isGivenUp, isAtHome, isDismissed } = task.orchestration ?? {};
   if (isGivenUp !== true || isAtHome !== true || task.jobIteration !== undefined) return false;
   return (

@@ -53,7 +53,7 @@ export function isHealthy({ status }: Task): boolean {
   return status.state === "running" && status.unhealthy !== true;
 }
 
-/** Whether the task is healthy, and not absent with its node. */
+/** Whether the task is healthy and not absent. A caller that excludes stopping or orphaned tasks has to ask that too. */
 export function isServing(task: Task, nodes: ReadonlyMap<string, Node>): boolean {
   return isHealthy(task) && presenceIn(nodes, task) !== "absent";
 }
@@ -75,10 +75,10 @@ export function isDeferred(task: Task): boolean {
 }
 
 /**
- * Whether the next task starts without a delay. An interrupted task did not fail, so only a delay that
- * the user has set applies.
+ * Whether the task was interrupted, and its successor starts at once. An interruption is no failure, so only a delay
+ * that the user has set applies.
  */
-export function restartsAtOnce({ status, spec }: Task): boolean {
+export function skipsRestartDelay({ status, spec }: Task): boolean {
   const { condition, delay = 0 } = spec.restartPolicy ?? {};
   return status.interrupted === true && condition !== "none" && delay === 0;
 }
@@ -87,7 +87,7 @@ export function restartsAtOnce({ status, spec }: Task): boolean {
 const AWAITED_DELAY_NS_MAX = 10e9;
 
 /** Whether the clients of an interrupted task wait for its successor. */
-export function restartsSoon({ status, spec }: Task): boolean {
+export function clientsAwaitSuccessor({ status, spec }: Task): boolean {
   const { condition, delay = 0 } = spec.restartPolicy ?? {};
   return status.interrupted === true && condition !== "none" && delay <= AWAITED_DELAY_NS_MAX;
 }
