@@ -65,6 +65,11 @@ test("held services are named, because a forgotten hold means no site or no back
   assert.equal(describeCluster(answer(held("app"), held("backup"), BROKEN)).at(-1), line);
 });
 
+test("the cluster's remarks are shown also if no service is well", () => {
+  const lines = describeCluster({ ...answer(BROKEN), Remarks: ["ingress is not encrypted"] });
+  assert.match(lines.at(-1) ?? "", /ingress is not encrypted/);
+});
+
 test("the exit status tells well, wrong, unknown and starting apart", () => {
   const starting = { ...WELL, Condition: "starting" } as const;
   const answers = [

@@ -69,8 +69,8 @@ export function describeCluster({ Services, Nodes, Remarks = [] }: WhyAnswer): r
     ...describeAdvised(Services),
   ];
   if (blocks.length === 0) return [`No problem in the nodes and ${services}.`, ...notes];
-  const rest = well === 0 ? [] : [[`No problem in ${services}.`, ...notes]];
-  return paragraphs([...blocks, ...rest]);
+  const rest = well === 0 ? Remarks.map(remarkLine) : [`No problem in ${services}.`, ...notes];
+  return paragraphs(rest.length === 0 ? blocks : [...blocks, rest]);
 }
 
 /** A hold is no problem, but it is easily forgotten. */
