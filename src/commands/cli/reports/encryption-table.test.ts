@@ -50,6 +50,6 @@ test("a manager names the networks, and the steps only if the user wants or need
       NOW,
     ).join("\n");
   assert.match(shown(), /new networks: off\n.*none\nUnencrypted networks: +ingress$/);
-  assert.match(shown({ IsOn: true }), /To encrypt these, do this\.$/);
-  assert.match(shown({ Warning: "public" }), /To encrypt these, do this\.$/);
+  assert.match(shown({ IsOn: true }), /To encrypt those .*, do this\.$/);
+  assert.match(shown({ Warning: "public" }), /To encrypt those .*, do this\.$/);
 });

@@ -18,7 +18,7 @@ function describeSetting(setting: EncryptionSettingAnswer): readonly string[] {
     `Encryption of new networks: ${IsOn ? "on" : "off"}`,
     `Encrypted networks:         ${Encrypted.join(", ") || "none"}`,
     `Unencrypted networks:       ${Unencrypted.join(", ") || "none"}`,
-    ...(needsSteps ? [`To encrypt these, ${Steps}.`] : []),
+    ...(needsSteps ? [`To encrypt those without encrypted=false, ${Steps}.`] : []),
   ];
 }
 

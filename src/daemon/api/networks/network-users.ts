@@ -1,10 +1,13 @@
 /** Finds the users of networks, which prevent a removal. Texts are SwarmKit's. */
 
-import { localNetworks, serviceNetworks } from "../../../manager/store/queries/service-networks.ts";
+import {
+  localNetworks,
+  serviceNetworks,
+  usesIngress,
+} from "../../../manager/store/queries/service-networks.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import type { Attachment, Network, Task } from "../../../shared/cluster/objects.ts";
 import { isTaskStateAtLeast } from "../../../shared/cluster/objects.ts";
-import { httpRoutesOf } from "../../../shared/cluster/routes/http-labels.ts";
 
 /**
  * Returns a function that gives a network's user, or undefined for an unused network. One pass over the services, tasks and
@@ -47,13 +50,8 @@ function attachedContainer({ id, nodeID, containerName }: Attachment, snapshot: 
   return `task ${id}: container ${containerName} on node ${hostname}, which keeps its address until it is removed, also while it is stopped`;
 }
 
-/** The tasks of every service with a published port or a route have an address there. */
 function userOfIngress(snapshot: Snapshot): string | undefined {
-  const service = snapshot
-    .list("service")
-    .find(
-      ({ spec }) => (spec.endpointSpec?.ports ?? []).length > 0 || httpRoutesOf(spec).length > 0,
-    );
+  const service = snapshot.list("service").find(usesIngress);
   return service === undefined
     ? undefined
     : `ingress network cannot be removed because service ${service.id} depends on it`;

@@ -3,10 +3,10 @@
 import { canonicalAddress, isPrivateAddress } from "../../../base/net/ip-address.ts";
 import { shortList } from "../../../base/text/short-list.ts";
 import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
-import type { Network } from "../../../shared/cluster/objects.ts";
-import { encryptsNewNetworks, isUndecided } from "../../store/queries/encryption.ts";
+import type { Attachment, Network, Service } from "../../../shared/cluster/objects.ts";
+import { isUndecided, obstaclesToEncryption } from "../../store/queries/encryption.ts";
 import type { Snapshot } from "../../store/store.ts";
-import { namesOf } from "../words.ts";
+import { namesOf, nodeName } from "../words.ts";
 
 export interface Exposure {
   readonly problem: string;
@@ -29,14 +29,35 @@ export function exposureOf(snapshot: Snapshot): Exposure | undefined {
   };
 }
 
-/** A network's packets get smaller with encryption, so its running tasks cannot follow. */
+const SWITCH_ON = "weft encryption on";
+
+/** Commands for pasting. They avoid `docker stack rm`, which fails on a network that another stack uses. */
 export function stepsToEncrypt(snapshot: Snapshot, networks: readonly Network[]): string {
-  const hasIngress = networks.some(({ spec }) => spec.ingress);
-  const hasOthers = networks.some(({ spec }) => !spec.ingress);
-  const removed = [
-    ...(hasIngress ? ["the services with a published port or a host name"] : []),
-    ...(hasOthers ? ["the unencrypted overlay networks with their services"] : []),
-  ].join(", and ");
-  const command = hasIngress || !encryptsNewNetworks(snapshot) ? " Run 'weft encryption on'." : "";
-  return `remove ${removed} ('docker stack rm' keeps the volumes).${command} Then deploy them again`;
+  const { services, attachments } = obstaclesToEncryption(snapshot, networks);
+  const replaced = networks.filter(({ spec }) => !spec.ingress);
+  const removals = [...removal("service", services), ...removal("network", replaced)];
+  if (removals.length === 0 && attachments.length === 0) return `run '${SWITCH_ON}'`;
+  // If a node cannot encrypt, the first command fails before a service is removed.
+  const command = [`${SWITCH_ON} >/dev/null`, ...removals, SWITCH_ON].join(" && ");
+  return [
+    "plan an interruption, and have your stack files and 'create' commands at hand",
+    ...attachments.map((attachment) => disconnection(snapshot, attachment)),
+    `On a manager, run '${command}'`,
+    "Then create the networks and services again. Their named volumes stay",
+    ...(attachments.length === 0 ? [] : ["Connect the containers again too"]),
+  ].join(". ");
+}
+
+function removal(kind: string, objects: readonly (Network | Service)[]): readonly string[] {
+  const names = objects.map(({ spec }) => spec.name).sort();
+  return names.length === 0 ? [] : [`docker ${kind} rm ${names.join(" ")}`];
+}
+
+function disconnection(
+  snapshot: Snapshot,
+  { nodeID, networkID, containerName }: Attachment,
+): string {
+  const node = snapshot.get("node", nodeID);
+  const network = snapshot.get("network", networkID)?.spec.name ?? networkID;
+  return `On ${node ? nodeName(node) : nodeID}, run 'docker network disconnect ${network} ${containerName}'`;
 }

@@ -1,13 +1,16 @@
 /** Which networks are encrypted between nodes, and which nodes can take part. */
 
 import type {
+  Attachment,
   Cluster,
   Labels,
   Network,
   NetworkSpec,
   Node,
+  Service,
 } from "../../../shared/cluster/objects.ts";
 import type { Snapshot } from "../store.ts";
+import { serviceNetworks, usesIngress } from "./service-networks.ts";
 
 /** Docker's driver option. Its value does not matter, except "false". */
 export const ENCRYPTED_OPTION = "encrypted";
@@ -35,6 +38,26 @@ export function withClusterEncryption<N extends Pick<Network, "spec">>(
   if (!isUndecided(spec) || !encryptsNewNetworks(snapshot)) return network;
   const driverOptions = { ...spec.driverOptions, [ENCRYPTED_OPTION]: "" };
   return { ...network, spec: { ...spec, driverOptions }, isEncryptedByCluster: true };
+}
+
+/**
+ * The services and containers that keep these networks from being encrypted. Encryption lowers the MTU, and a running
+ * container cannot follow. All overlay networks derive their MTU from the ingress network's, so their users count for it.
+ */
+export function obstaclesToEncryption(
+  snapshot: Snapshot,
+  networks: readonly Network[],
+): { readonly services: readonly Service[]; readonly attachments: readonly Attachment[] } {
+  const hasIngress = networks.some(({ spec }) => spec.ingress);
+  const overlays = snapshot.list("network").filter(({ spec }) => spec.driver === "overlay");
+  const ids = new Set((hasIngress ? overlays : networks).map(({ id }) => id));
+  const isUser = (service: Service) =>
+    (hasIngress && usesIngress(service)) ||
+    serviceNetworks(snapshot, service.spec).some(({ network }) => ids.has(network.id));
+  return {
+    services: snapshot.list("service").filter(isUser),
+    attachments: snapshot.list("attachment").filter(({ networkID }) => ids.has(networkID)),
+  };
 }
 
 /** The options that the network's creator gave. Programs such as OpenTofu would replace a network with a further one. */

@@ -11,7 +11,9 @@ import type {
   LocalNetwork,
   Network,
   NetworkAttachmentConfig,
+  Service,
 } from "../../../shared/cluster/objects.ts";
+import { httpRoutesOf } from "../../../shared/cluster/routes/http-labels.ts";
 import type { Snapshot } from "../store.ts";
 
 /** A network of a service, with its options. */
@@ -26,6 +28,11 @@ export function serviceNetworks(
   spec: NetworksOfService,
 ): readonly ServiceNetwork[] {
   return usersNetworks(snapshot, spec).filter(({ network }) => !isLocal(network));
+}
+
+/** The tasks of every service with a published port or a route have an address there. */
+export function usesIngress({ spec }: Service): boolean {
+  return (spec.endpointSpec?.ports ?? []).length > 0 || httpRoutesOf(spec).length > 0;
 }
 
 /** The service's networks that each node makes by itself, such as those of macvlan. */

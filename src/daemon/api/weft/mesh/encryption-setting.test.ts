@@ -1,8 +1,14 @@
 import assert from "node:assert/strict";
 import { beforeEach, it } from "node:test";
+import type { NetworkID, NodeID } from "../../../../base/ids.ts";
 import { hasEncryption } from "../../../../manager/store/queries/encryption.ts";
 import type { NodeDescription } from "../../../../shared/cluster/objects.ts";
-import { makeNode, makePort, makeService } from "../../../../shared/cluster/testing/factories.ts";
+import {
+  makeAttachment,
+  makeNode,
+  makePort,
+  makeService,
+} from "../../../../shared/cluster/testing/factories.ts";
 import { testApi, textOf } from "../../testing/test-api.ts";
 
 const api = testApi();
@@ -76,13 +82,41 @@ it("shows a network with the options that its creator gave, which OpenTofu compa
 });
 
 it("leaves an ingress network in use as it is, and names the steps that encrypt it", async () => {
-  const web = makeService({ ports: [makePort()] });
+  const web = makeService({ name: "web", ports: [makePort()] });
   await api.backend.store.update((tx) => tx.put("service", web));
   const answer = await switchTo("on");
   assert.deepEqual(answer["Unencrypted"], ["ingress"]);
-  assert.match(textOf(answer["Steps"]), /remove the services with a published port.*encryption on/);
+  assert.match(textOf(answer["Steps"]), /&& docker service rm web && weft encryption on'/);
   await api.backend.store.update((tx) => tx.delete("service", web.id));
   assert.deepEqual(await switchTo("on"), { IsOn: true, Encrypted: ["ingress"], Unencrypted: [] });
+});
+
+const serve = (Name: string, Target: string) =>
+  api.post("/services/create", {
+    Name,
+    TaskTemplate: { ContainerSpec: { Image: "nginx" }, Networks: [{ Target }] },
+  });
+
+it("leaves the ingress network as it is beside a service in an encrypted network, whose MTU would change", async () => {
+  await create("private", { encrypted: "" });
+  await serve("db", "private");
+  assert.match(textOf((await switchTo("on"))["Steps"]), /service rm db && weft encryption on'/);
+  assert.equal(encrypted(), "private");
+});
+
+it("beside an encrypted ingress network, the steps name only the users of unencrypted networks", async () => {
+  const networkID = textOf((await create("earlier"))["Id"]) as NetworkID;
+  await switchTo("on");
+  await create("later");
+  await serve("old", "earlier");
+  await serve("new", "later");
+  await addNode("n2", "10.0.0.2");
+  const attachment = makeAttachment({ networkID, nodeID: "n2" as NodeID, containerName: "proxy" });
+  await api.backend.store.update((tx) => tx.put("attachment", attachment));
+  assert.deepEqual(textOf((await switchTo("on"))["Steps"]).match(/On [\w ]+, run '.+?'/g), [
+    "On n2, run 'docker network disconnect earlier proxy'",
+    "On a manager, run 'weft encryption on >/dev/null && docker service rm old && docker network rm earlier && weft encryption on'",
+  ]);
 });
 
 it("is refused beside a node without WireGuard, and beside a manager that would ignore it", async () => {
@@ -105,5 +139,5 @@ it("weft why names the unencrypted networks only beside a public address", async
   await addNode("n2", "203.0.113.2");
   assert.match(await remarks(), /n2 has a public address.*: ingress, shop_default\. To encrypt/);
   await switchTo("on");
-  assert.match(await remarks(), /nodes: shop_default\. To encrypt them, remove the unencrypted/);
+  assert.match(await remarks(), /nodes: shop_default\. To encrypt .* network rm shop_default &&/);
 });

@@ -11,13 +11,13 @@ import {
   encryptsNewNetworks,
   hasEncryption,
   isUndecided,
+  obstaclesToEncryption,
   withClusterEncryption,
 } from "../../../../manager/store/queries/encryption.ts";
 import { findIngressNetwork } from "../../../../manager/store/queries/finders.ts";
 import type { Snapshot, Transaction } from "../../../../manager/store/store.ts";
 import { ENCRYPTION_SETTING } from "../../../../shared/cluster/nodes/node-features.ts";
 import type { Network } from "../../../../shared/cluster/objects.ts";
-import { networkUsers } from "../../networks/network-users.ts";
 import { refuseUnencryptedNodes } from "../../networks/network-writes.ts";
 import type { Answer, ApiCall } from "../../request/call.ts";
 import { requireManager } from "../../request/manager.ts";
@@ -48,16 +48,13 @@ export function encryptionSettingOf(snapshot: Snapshot): EncryptionSettingAnswer
   };
 }
 
-/** The ingress network changes only while no service uses it, because running tasks keep their packet size. */
 export async function postEncryptionOn({ context }: ApiCall): Promise<Answer> {
   return await requireManager(context).store.update((tx) => {
     refuseOldManagers(tx);
     refuseUnencryptedNodes(tx);
     for (const cluster of tx.list("cluster"))
       tx.put("cluster", { ...cluster, encryptsNewNetworks: true });
-    const ingress = findIngressNetwork(tx);
-    if (ingress !== undefined && networkUsers(tx)(ingress) === undefined)
-      tx.put("network", withClusterEncryption(tx, ingress));
+    encryptIngress(tx);
     return { status: 200, body: encryptionSettingOf(tx) };
   });
 }
@@ -69,6 +66,14 @@ export async function postEncryptionOff({ context }: ApiCall): Promise<Answer> {
       tx.put("cluster", cluster);
     return { status: 200, body: encryptionSettingOf(tx) };
   });
+}
+
+function encryptIngress(tx: Transaction): void {
+  const ingress = findIngressNetwork(tx);
+  if (ingress === undefined) return;
+  const { services, attachments } = obstaclesToEncryption(tx, [ingress]);
+  if (services.length === 0 && attachments.length === 0)
+    tx.put("network", withClusterEncryption(tx, ingress));
 }
 
 function refuseOldManagers(tx: Transaction): void {
