@@ -1,7 +1,7 @@
 /** Swarm's tools on one cluster, as docs/guides/tools.md lists them, and the ways to give them less than root. */
 import assert from "node:assert/strict";
-import { existsSync, globSync, readFileSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { API_SOCKET, DISCOVERY_SOCKET } from "../../../src/base/net/engine-socket.ts";
 import { REPOSITORY } from "../../../src/lab/directories.ts";
@@ -14,15 +14,10 @@ import { until } from "../../../src/lab/until.ts";
 import { TRAEFIK } from "../../soak/stacks/places.ts";
 import { Guide } from "../../support/manual/guide.ts";
 import { Swarm, weft } from "../../support/swarm.ts";
+import { ANSIBLE, TOFU, tofuSettings } from "../../support/tools.ts";
 
 const FILES = join(REPOSITORY, "test/e2e/tools");
-const OPENTOFU = join(REPOSITORY, ".weft-lab/opentofu");
-const [TOFU, SSHD, ANSIBLE, PROMETHEUS] = [
-  `${OPENTOFU}/bin/tofu`,
-  "/usr/sbin/sshd",
-  "/usr/bin/ansible-playbook",
-  "/usr/bin/prometheus",
-];
+const [SSHD, PROMETHEUS] = ["/usr/sbin/sshd", "/usr/bin/prometheus"];
 /** Copies the compiled command for the user ci, who may be unable to read the repository. */
 const INSTALL = `cd "$1"; mkdir /opt/weft-for-ci
 cp -r --parents bin dist/cli package.json node_modules/koffi node_modules/@koromix node_modules/node-linux-*/bin/node /opt/weft-for-ci
@@ -211,9 +206,7 @@ describe("Swarm's tools", { skip: skip ?? false }, () => {
   });
 
   it("OpenTofu applies, plans nothing, updates and destroys", async () => {
-    const [provider = ""] = globSync(`${OPENTOFU}/plugins/**/terraform-provider-docker*`);
-    const settings = `provider_installation {\n dev_overrides { "kreuzwerker/docker" = "${dirname(provider)}" }\n}`;
-    writeFileSync(n1.path("/run/.tofurc"), settings);
+    writeFileSync(n1.path("/run/.tofurc"), tofuSettings());
     await n1.execOk(["cp", `${FILES}/main.tf`, "/run"]);
     const tofu = (...args: string[]) =>
       n1.execOk([TOFU, "-chdir=/run", ...args, "-no-color"], { env: ENV });
