@@ -1,20 +1,47 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
-import { mkdtempDisposableSync, symlinkSync } from "node:fs";
+import { cpSync, mkdtempDisposableSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 
-test("without Debian's tools and without Docker, make cluster says so in one line", () => {
-  using tools = mkdtempDisposableSync(join(tmpdir(), "weft-tools-"));
-  for (const name of ["dirname", "uname"]) {
+/** The current context leads to a manager, and only the second local Engine runs. A build fails, and names its context. */
+const DOCKER = `case "$1 $2" in
+"context inspect") echo '"Host": "ssh://root@n1"' ;;
+"context ls") printf 'default unix:///a\\ndesktop unix:///b\\nweft ssh://root@n1\\n' ;;
+version*) [ "$DOCKER_CONTEXT" != default ] ;;
+build*) echo "build at \${DOCKER_CONTEXT:-weft}" >&2; exit 1 ;;
+esac`;
+
+/** Runs the script in a fresh checkout without Debian's tools, with these scripts as further programs. */
+function failureWith(fakes: Record<string, string>, env: Record<string, string> = {}): string {
+  using work = mkdtempDisposableSync(join(tmpdir(), "weft-tools-"));
+  for (const path of ["scripts/cluster.sh", "packaging/container"])
+    cpSync(join(import.meta.dirname, "..", path), join(work.path, path), { recursive: true });
+  for (const name of ["dirname", "uname", "grep", "sed"]) {
     const program = execFileSync("sh", ["-c", 'command -v "$0"', name], { encoding: "utf8" });
-    symlinkSync(program.trim(), join(tools.path, name));
+    symlinkSync(program.trim(), join(work.path, name));
   }
-  const { status, stdout, stderr } = spawnSync(join(import.meta.dirname, "cluster.sh"), {
-    env: { PATH: tools.path, HOSTS: "root@n1" },
+  for (const [name, script] of Object.entries(fakes))
+    writeFileSync(join(work.path, name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
+  const { status, stdout, stderr } = spawnSync(join(work.path, "scripts/cluster.sh"), {
+    env: { PATH: work.path, HOSTS: "root@n1", ...env },
     encoding: "utf8",
   });
   assert.equal(status, 1);
-  assert.match(stdout + stderr, /^make cluster: this machine needs a running Docker[^\n]*\n$/);
+  return stdout + stderr;
+}
+
+test("without Debian's tools and without Docker, make cluster says so in one line", () => {
+  assert.match(failureWith({}), /^make cluster: this machine needs a running Docker.*\n$/);
+});
+
+test("a failed login is reported before the first container is built", () => {
+  assert.match(failureWith({ docker: DOCKER, ssh: "exit 255" }), /^.*'ssh root@n1' works.*\n$/);
+});
+
+test("the build runs on a manager only if the environment names its context", () => {
+  const fakes = { docker: DOCKER, ssh: "true" };
+  assert.match(failureWith(fakes), /build at desktop/);
+  assert.match(failureWith(fakes, { DOCKER_CONTEXT: "weft" }), /build at weft/);
 });

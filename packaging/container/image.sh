@@ -2,10 +2,9 @@
 # Builds the image with this checkout and Debian's tools, and prints its ID. Docker repeats only the steps that have changed.
 set -eu
 cd "$(dirname "$0")/../.."
-docker version >/dev/null 2>&1 || {
-  echo "make cluster: this machine needs a running Docker to build the packages: install or start it, and repeat the command" >&2
-  exit 1
-}
+. packaging/container/engine.sh
+# With containerd's image store, as in Docker Desktop, an attestation would give the unchanged image a new ID each time.
+export BUILDX_NO_DEFAULT_ATTESTATIONS=1
 echo "Preparing the Debian container that builds the packages" >&2
 # The first build takes minutes, so it shows its progress.
 if docker image inspect weft-build >/dev/null 2>&1; then

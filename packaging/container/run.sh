@@ -2,6 +2,8 @@
 # run.sh IMAGE DIRECTORY SCRIPT ARGUMENT: runs `SCRIPT /out ARGUMENT` in a container, and copies /out to the directory.
 # Nothing is mounted, so the Engine may be remote or rootless, and the files belong to the user.
 set -eu
+# shellcheck source=packaging/container/engine.sh
+. "$(dirname "$0")/engine.sh"
 container=$(docker create --env WEFT_PACKAGE_VERSION --env SOURCE_DATE_EPOCH "$1" "$3" /out "$4")
 trap 'docker rm --force "$container" >/dev/null' EXIT
 trap 'exit 1' INT TERM HUP
