@@ -12,7 +12,7 @@ import { GossipKeysFile } from "../node/agent/gossip/keys-file.ts";
 import { MemoryFiles } from "../node/agent/memory.ts";
 import { SettingsMemo } from "../node/datapath/host/settings-memo.ts";
 import { NameStore } from "../node/keeper/dns/name-store.ts";
-import { loadState } from "../node/keeper/state-file.ts";
+import { StateFile } from "../node/keeper/state-file.ts";
 import { certificatesDirectory } from "../shared/certificates/join.ts";
 import { NodeCertificates } from "../shared/certificates/node-certificates.ts";
 import { SavedStateFile } from "./life/saved-state.ts";
@@ -67,7 +67,7 @@ for (const [commit, expected] of Object.entries(CONTENTS)) {
     assert.equal(known?.tasks.length, view.tasksOfNode(nodeID).length);
     assert.ok((known.mesh?.networks[0]?.services.length ?? 0) > 0);
 
-    const keeper = await loadState(join(dataDir, "keeper/state.json"), log);
+    const keeper = await new StateFile(join(dataDir, "keeper/state.json"), log).load();
     assert.deepEqual(
       keeper.ports.map(({ protocol, port }) => `${port}/${protocol}`),
       expected.ports.map((port) => `${port}/tcp`),

@@ -131,16 +131,29 @@ export async function replaceFile(path: string, text: string): Promise<void> {
   try {
     makePrivateDirectory(dirname(path));
     const temporary = `${path}.new`;
-    const file = await open(temporary, "w", 0o600);
-    try {
-      await file.writeFile(text);
-      await file.datasync();
-    } finally {
-      await file.close();
-    }
+    await writeSynced(temporary, "w", text);
     await rename(temporary, path);
   } catch (error) {
     throw writeFailure(path, error);
+  }
+}
+
+/** Appends to the file, which is created if it is missing. The text is on the disk when it resolves. */
+export async function appendToFile(path: string, text: string): Promise<void> {
+  const isNew = !existsSync(path);
+  await writeSynced(path, "a", text).catch((error: unknown) => {
+    throw writeFailure(path, error);
+  });
+  if (isNew) await syncEntries(dirname(path));
+}
+
+async function writeSynced(path: string, flags: "w" | "a", text: string): Promise<void> {
+  const file = await open(path, flags, 0o600);
+  try {
+    await file.writeFile(text);
+    await file.datasync();
+  } finally {
+    await file.close();
   }
 }
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, it } from "node:test";
@@ -573,7 +573,7 @@ describe("a daemon that is started again", () => {
     const node = await makeNode().start();
     node.agent.onMesh(makeMesh(1));
     await node.assign(makeTask("t1"));
-    const texts = ["memory.json", "tasks.json", "tasks.jsonl"].map((name) => {
+    const texts = readdirSync(join(directory, "agent")).map((name) => {
       const path = join(directory, "agent", name);
       assert.equal(statSync(path).mode & 0o777, 0o600);
       return readFileSync(path, "utf8");
@@ -1126,8 +1126,7 @@ describe("the node", () => {
     assert.equal(node.engine.containers.size, 0);
     assert.equal(node.engine.networks.size, 0);
     assert.deepEqual(node.keeper.nameSets, []);
-    for (const name of ["memory.json", "tasks.json", "tasks.jsonl"])
-      assert.throws(() => statSync(join(directory, "agent", name)));
+    assert.deepEqual(readdirSync(join(directory, "agent")), []);
   });
 });
 

@@ -1,23 +1,14 @@
 import assert from "node:assert/strict";
-import {
-  appendFileSync,
-  cpSync,
-  existsSync,
-  mkdtempSync,
-  readFileSync,
-  readlinkSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from "node:fs";
-import { open as openFile } from "node:fs/promises";
+import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterEach, beforeEach, type TestContext, test } from "node:test";
+import { afterEach, beforeEach, test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import { silentLogger } from "../../base/logger.ts";
+import { countWrites } from "../../base/testing/count-writes.ts";
 import { eventually } from "../../daemon/testing/loopback-cluster.ts";
 import type { Task } from "../../shared/cluster/objects.ts";
+import { ingressOf } from "../../shared/mesh/mesh.ts";
 import {
   makeMeshEndpoint,
   makeMeshService,
@@ -166,11 +157,8 @@ test("the changes of a burst share one write", async (context) => {
     await setImmediate();
   }
   await files.stop();
-  const lines = readFileSync(pathOf("tasks.jsonl"), "utf8").trim().split("\n");
-  assert.deepEqual(
-    lines.map((line) => JSON.parse(line).entries.length),
-    [3],
-  );
+  assert.equal(jsonAt("assigned.json").tasks.length, 3);
+  assert.ok(!existsSync(pathOf("assigned.json.journal")));
 });
 
 test("a file that an earlier version has written since counts", async () => {
@@ -211,6 +199,20 @@ test("0.5.0 finds the newest tasks after a crash of the daemon, and after its en
   assert.deepEqual(tasksOfPreviousRelease(), plain([task]));
 });
 
+test("the last written mesh survives a power failure, and 0.5.0 finds it after the daemon's end", async () => {
+  const facts = new FactTable();
+  const files = open(facts);
+  setTasks(facts, [task]);
+  for (const revision of [7, 8]) {
+    facts.set("mesh", makeMesh(revision));
+    await files.idle();
+  }
+  rmSync(pathOf("run"), { recursive: true });
+  assert.deepEqual(plain((await open().read())?.mesh), plain(makeMesh(8)));
+  await files.stop();
+  assert.equal(jsonAt("memory.json").mesh.revision, 8);
+});
+
 test("tasks that 0.5.0 has written since count, until this version writes again", async () => {
   await crashAfter([task]);
   const older = { ...jsonAt("tasks.json"), sequence: 90, tasks: [makeTask("t2")] };
@@ -221,22 +223,6 @@ test("tasks that 0.5.0 has written since count, until this version writes again"
   await crashAfter([makeTask("t3")]);
   assert.deepEqual((await open().read())?.tasks, plain([makeTask("t3")]));
   assert.equal(jsonAt("memory.json").tasks, undefined);
-});
-
-test("half a line from a power failure hides neither earlier nor later changes", async () => {
-  await crashAfter([task], [task, makeTask("t2")]);
-  appendFileSync(pathOf("tasks.jsonl"), '{"entries":[{"task":{"id":"t3"');
-  assert.equal((await open().read())?.tasks.length, 2);
-  await crashAfter([task, makeTask("t2")], [makeTask("t4")]);
-  assert.deepEqual((await open().read())?.tasks, plain([makeTask("t4")]));
-});
-
-test("the journal does not grow without end", async () => {
-  const serviceAnnotations = { name: "web", labels: { large: "x".repeat(30_000) } };
-  const tasks = Array.from({ length: 12 }, (_, at) => [makeTask(`t${at}`, { serviceAnnotations })]);
-  await crashAfter(...tasks);
-  assert.ok(statSync(pathOf("tasks.jsonl")).size < 150_000);
-  assert.deepEqual((await open().read())?.tasks, plain(tasks.at(-1)));
 });
 
 test("a finished job does not run again after a power failure", async () => {
@@ -265,23 +251,8 @@ test("a removed task does not return after a power failure", async () => {
   assert.deepEqual((await open().read())?.tasks, plain([task]));
 });
 
-/** Counts the bytes that are written to files outside of the directory in memory. */
-async function countDiskWrites(context: TestContext): Promise<{ bytes: number }> {
-  await using probe = await openFile(pathOf("probe"), "w");
-  const handles: typeof probe = Object.getPrototypeOf(probe);
-  const writeFile: unknown = Reflect.get(handles, "writeFile");
-  assert.ok(typeof writeFile === "function");
-  const count = { bytes: 0 };
-  context.mock.method(handles, "writeFile", function (this: typeof probe, text: string) {
-    const path = readlinkSync(`/proc/self/fd/${this.fd}`);
-    if (!path.startsWith(pathOf("run"))) count.bytes += Buffer.byteLength(text);
-    return Reflect.apply(writeFile, this, [text]);
-  });
-  return count;
-}
-
-test("the tasks of a crash cost as many bytes beside 100 services as beside 10", async (context) => {
-  const count = await countDiskWrites(context);
+test("a crash costs as many bytes beside 100 services as beside 10", async (context) => {
+  const count = await countWrites(context, directory);
   const ended = (id: string) =>
     makeTask(id, { desiredState: "shutdown", status: { ...task.status, state: "failed" } });
   const costBeside = async (services: number) => {
@@ -289,11 +260,19 @@ test("the tasks of a crash cost as many bytes beside 100 services as beside 10",
       makeTask(`running${at}`),
       ended(`ended${at}`),
     ]).flat();
-    const facts = new FactTable({ mesh: makeMesh(7) });
+    const meshWith = (taskID: string) => {
+      const all = [...others.map(({ id }) => id), taskID].map((id) =>
+        makeMeshService({ endpoints: [{ ...ENDPOINT, taskID: id }] }),
+      );
+      const ingress = { ...ingressOf(makeMesh(7)), services: all };
+      return { ...makeMesh(7), networks: [ingress, { ...LAN, services: all }] };
+    };
+    const facts = new FactTable({ mesh: meshWith("t1") });
     const files = open(facts);
     setTasks(facts, [...others, ended("t0"), task]);
     await files.idle();
     count.bytes = 0;
+    facts.set("mesh", meshWith("t2"));
     for (const desiredState of ["ready", "running"] as const) {
       setTasks(facts, [...others, ended("t1"), makeTask("t2", { desiredState })]);
       await files.idle();
@@ -303,6 +282,7 @@ test("the tasks of a crash cost as many bytes beside 100 services as beside 10",
     return bytes;
   };
   const few = await costBeside(10);
-  assert.ok(few > 0);
-  assert.equal(await costBeside(100), few);
+  const many = await costBeside(100);
+  // The journals' line numbers have more digits.
+  assert.ok(many < few * 1.05, `${many} bytes against ${few}`);
 });

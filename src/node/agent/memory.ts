@@ -1,12 +1,13 @@
 /**
  * The agent's tasks and mesh in files: a daemon that starts while no manager answers continues with it.
  *
- *     tasks.jsonl   this node's tasks, written soon: a journal, so that a write has only the changes
- *     memory.json   the mesh, written seldom: it grows with the cluster, and each write reaches the disk
- *     mesh.json     the mesh with its hidden and ready tasks, written soon, but in memory (/run), so a boot removes it
- *     tasks.json    this node's tasks for a return to 0.5.0, which reads no journal. While the daemon runs, it is a link
- *                   to a copy in memory. An ordinary file is from a daemon's end or an earlier version, and then counts
- *                   in place of the journal.
+ *     assigned.json   this node's tasks, written soon
+ *     memory.json     the mesh, written seldom, because it changes with each task of the cluster
+ *     mesh.json       the mesh with its hidden and ready tasks, written soon, but in memory (/run), so a boot removes it
+ *     tasks.json      this node's tasks for a return to 0.5.0. While the daemon runs, it is a link to a copy in memory.
+ *                     An ordinary file is from a daemon's end or an earlier version, and counts in place of assigned.json.
+ *
+ * The first two have journals. Version 0.5.0 reads none, but it ignores memory.json too if a boot has broken the link.
  *
  * Registry credentials are in none of them. The environment of tasks is, so the files are readable by root alone.
  */
@@ -14,22 +15,35 @@
 import { lstat, readFile, rename, rm, symlink } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { defined, present } from "../../base/data/defined.ts";
+import { type JsonParts, objectParts, partsOf } from "../../base/data/json-parts.ts";
 import { type FileFormat, formatFields, readFormatted } from "../../base/disk/file-format.ts";
 import { replaceFile, syncEntries } from "../../base/disk/files.ts";
+import { JournaledFile } from "../../base/disk/journaled-file.ts";
 import { Reconciler } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
+import type { Task, TaskStatus } from "../../shared/cluster/objects.ts";
 import { withoutQuotedSecret } from "../../shared/cluster/tasks/payload-template.ts";
 import type { Mesh } from "../../shared/mesh/mesh.ts";
+import type { EngineDescription } from "../engine/engine.ts";
 import type { FactReader, NodeFacts } from "./facts.ts";
 import type { EndpointOverride } from "./mesh/corrected-mesh.ts";
-import { meshOfStored, type StoredMesh, storedMeshText } from "./stored-mesh.ts";
-import { decodeJournal, type OwnTasks, TaskJournal } from "./task-journal.ts";
+import { meshOfStored, type StoredMesh, storedMeshParts } from "./stored-mesh.ts";
 
 const FORMAT: FileFormat = { current: 1, since: "0.1.0", migrations: [] };
 /** A write waits this long for further changes. A task's start makes several. */
 const GATHER_MS = 250;
 /** The pause after a write of memory.json. After a power loss, its content may be this old. */
 const SELDOM_MS = 10_000;
+
+interface OwnTasks {
+  readonly tasks: readonly Task[];
+  /** By task ID. */
+  readonly statuses: Readonly<Record<string, TaskStatus>>;
+  /** When tasks began to drain, by task ID, in milliseconds since 1970. Absent in files of earlier versions. */
+  readonly drainingSince?: Readonly<Record<string, number>>;
+  /** The Engine's description of this node. The files of all versions have it under this name. */
+  readonly runtime?: EngineDescription;
+}
 
 export interface AgentMemory extends OwnTasks {
   readonly mesh?: Mesh;
@@ -59,7 +73,8 @@ export interface MemoryInit {
 
 export class MemoryFiles {
   readonly #init: MemoryInit;
-  readonly #journal: TaskJournal;
+  readonly #tasksFile: JournaledFile;
+  readonly #meshFile: JournaledFile;
   /** The paths of tasks.json, and of its copy in memory. */
   readonly #link: string;
   readonly #copy: string;
@@ -72,23 +87,24 @@ export class MemoryFiles {
 
   constructor(init: MemoryInit) {
     this.#init = init;
-    const { nodeID, path, runDir, log, facts } = init;
-    const file = (filePath: string, pauseMs: number, text: () => string) =>
-      new KeptFile({ path: filePath, pauseMs, log, write: () => replaceFile(filePath, text()) });
-    this.#journal = new TaskJournal(join(dirname(path), "tasks.jsonl"), nodeID);
+    const { path, runDir, log, facts } = init;
+    const kept = (filePath: string, pauseMs: number, write: () => Promise<void>) =>
+      new KeptFile({ path: filePath, pauseMs, log, write });
+    this.#tasksFile = new JournaledFile(join(dirname(path), "assigned.json"));
+    this.#meshFile = new JournaledFile(path);
     this.#link = join(dirname(path), "tasks.json");
     this.#copy = join(runDir, "tasks.json");
-    const write = () => this.#writeTasks();
-    this.#tasks = new KeptFile({ path: this.#journal.path, pauseMs: 0, log, write });
+    this.#tasks = kept(this.#tasksFile.path, 0, () => this.#writeTasks());
     // With the lowest number, earlier versions too look for the tasks in tasks.json.
-    this.#meshOnDisk = file(path, SELDOM_MS, () =>
-      this.#textOf(defined({ mesh: facts.now.mesh }), 0),
+    this.#meshOnDisk = kept(path, SELDOM_MS, () =>
+      this.#meshFile.write(withMesh(this.#head(0), facts.now.mesh)),
     );
-    this.#mesh = file(join(runDir, "mesh.json"), 0, () => {
+    this.#mesh = kept(join(runDir, "mesh.json"), 0, () => {
       const { mesh } = facts.now;
       const ready = [...facts.now.announced].filter(([, { state }]) => state === "ready");
       const hidden = hiddenIn(facts.now);
-      return this.#textOf(mesh === undefined ? {} : { mesh, ...present({ hidden, ready }) });
+      const text = this.#textOf(mesh === undefined ? {} : { mesh, ...present({ hidden, ready }) });
+      return replaceFile(this.#mesh.path, text);
     });
     facts.watch(["assigned", "tasks", "engineDescription"], () => this.#tasks.markDirty());
     facts.watch(["mesh"], () => this.#markMesh());
@@ -100,9 +116,9 @@ export class MemoryFiles {
     const link = await lstat(this.#link).catch(() => undefined);
     const isJournalNewest = link?.isSymbolicLink() ?? true;
     const [all, tasks, mesh] = await Promise.all([
-      this.#read(this.#meshOnDisk.path),
-      isJournalNewest ? this.#read(this.#journal.path, decodeJournal) : this.#read(this.#link),
-      this.#read(this.#mesh.path),
+      this.#read(this.#meshFile),
+      this.#read(isJournalNewest ? this.#tasksFile : plainFile(this.#link)),
+      this.#read(plainFile(this.#mesh.path)),
     ]);
     this.#sequence = Math.max(...[all, tasks, mesh].map((kept) => kept?.sequence ?? 0));
     // Weft 0.1.0 has written this file last, and knows no other.
@@ -127,12 +143,12 @@ export class MemoryFiles {
 
   async #writeTasks(): Promise<void> {
     const own = ownTasksOf(this.#init.facts.now);
-    await this.#journal.write(own);
+    await this.#tasksFile.write(partsOf({ ...this.#head(0), ...own }));
     if (!this.#isLinked) await this.#makeLink();
     await replaceFile(this.#copy, this.#textOf(own));
   }
 
-  /** From then on the journal counts. */
+  /** From then on assigned.json counts. */
   async #makeLink(): Promise<void> {
     const temporary = `${this.#link}.link`;
     for (const old of [temporary, this.#copy]) await rm(old, { force: true });
@@ -161,25 +177,30 @@ export class MemoryFiles {
     if (!this.#isLinked) return;
     this.#isLinked = false;
     const { facts, log } = this.#init;
-    // A boot would remove the copy.
-    await replaceFile(this.#link, this.#textOf(ownTasksOf(facts.now))).catch((error: unknown) =>
-      log.error("a file of the agent's is not written", { path: this.#link, error }),
-    );
+    try {
+      await this.#meshFile.checkpoint();
+      // A boot would remove the copy.
+      await replaceFile(this.#link, this.#textOf(ownTasksOf(facts.now)));
+    } catch (error) {
+      log.error("a file of the agent's is not written", { path: this.#link, error });
+    }
   }
 
   /** The node has left the cluster. */
   async forget(): Promise<void> {
     await this.idle();
     this.#isLinked = false;
-    this.#journal.reset();
-    const kept = [this.#tasks, this.#meshOnDisk, this.#mesh].map(({ path }) => path);
-    await Promise.all([...kept, this.#link, this.#copy].map((path) => rm(path, { force: true })));
+    await Promise.all([
+      ...[this.#tasksFile, this.#meshFile].map((file) => file.remove()),
+      ...[this.#mesh.path, this.#link, this.#copy].map((path) => rm(path, { force: true })),
+    ]);
   }
 
-  async #read(path: string, parse = parseWhole): Promise<Kept | undefined> {
+  async #read(file: ReadableFile): Promise<Kept | undefined> {
+    const { path } = file;
     const { log, nodeID } = this.#init;
     try {
-      const kept = decode(parse(path, await readFile(path, "utf8")), nodeID);
+      const kept = decode(readFormatted(path, await file.read(), FORMAT), nodeID);
       if (kept === undefined) log.warn("a file of another node is ignored", { path });
       return kept;
     } catch (error) {
@@ -189,9 +210,12 @@ export class MemoryFiles {
     }
   }
 
-  #textOf(content: Partial<AgentMemory>, sequence = ++this.#sequence): string {
-    const { nodeID } = this.#init;
-    return textOf({ ...formatFields(FORMAT), nodeID, sequence, ...content });
+  #textOf({ mesh, ...rest }: Partial<AgentMemory>): string {
+    return withMesh({ ...this.#head(++this.#sequence), ...rest }, mesh).join();
+  }
+
+  #head(sequence: number): object {
+    return { ...formatFields(FORMAT), nodeID: this.#init.nodeID, sequence };
   }
 }
 
@@ -277,8 +301,10 @@ function hiddenIn({ announced }: NodeFacts): readonly string[] {
   );
 }
 
-function parseWhole(path: string, text: string): object {
-  return readFormatted(path, text, FORMAT);
+type ReadableFile = Pick<JournaledFile, "path" | "read">;
+
+function plainFile(path: string): ReadableFile {
+  return { path, read: () => readFile(path, "utf8") };
 }
 
 function decode(value: object, nodeID: string): Kept | undefined {
@@ -287,11 +313,6 @@ function decode(value: object, nodeID: string): Kept | undefined {
   return kept.tasks === undefined || Array.isArray(kept.tasks) ? kept : undefined;
 }
 
-/** The same as JSON.stringify, apart from the mesh. */
-function textOf({
-  mesh,
-  ...rest
-}: Partial<AgentMemory> & { readonly nodeID: string; readonly sequence: number }): string {
-  const own = JSON.stringify(rest);
-  return mesh === undefined ? own : `${own.slice(0, -1)},"mesh":${storedMeshText(mesh)}}`;
+function withMesh(fields: object, mesh: Mesh | undefined): JsonParts {
+  return objectParts(fields, mesh === undefined ? {} : { mesh: storedMeshParts(mesh) });
 }

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { ingressOf, overlaysOf } from "../../shared/mesh/mesh.ts";
-import { meshOfStored, storedMeshText } from "./stored-mesh.ts";
+import { meshOfStored, storedMeshParts } from "./stored-mesh.ts";
 
 const RECORDED = new URL("../../daemon/recorded/39ba123/agent/memory.json", import.meta.url);
 
@@ -16,7 +16,7 @@ test("the mesh of an earlier version is read whole, and is the same after it was
   const mesh = meshOfStored(stored);
   assert.deepEqual(ingressOf(mesh).services[0]?.endpoints[0]?.portTargets, ["tcp/8080/80"]);
   assert.deepEqual(overlaysOf(mesh)[0]?.services[0]?.endpoints[0]?.addresses6, ["fd00:1::5"]);
-  assert.deepEqual(meshOfStored(JSON.parse(storedMeshText(mesh))), mesh);
+  assert.deepEqual(meshOfStored(JSON.parse(storedMeshParts(mesh).join())), mesh);
 });
 
 test("the mesh of 0.4.0 gives its shared port and its routes", () => {
@@ -29,12 +29,12 @@ test("the mesh of 0.4.0 gives its shared port and its routes", () => {
     service("wiki")?.routes?.map(({ options }) => options?.auth),
     [undefined, "writers"],
   );
-  assert.deepEqual(meshOfStored(JSON.parse(storedMeshText(mesh))), mesh);
+  assert.deepEqual(meshOfStored(JSON.parse(storedMeshParts(mesh).join())), mesh);
 });
 
 test("a cluster without an ingress network has no tunnel in the file", () => {
   const stored = { revision: 1, nodes: [], services: [] };
   const mesh = meshOfStored(stored);
   assert.equal(ingressOf(mesh).removed, true);
-  assert.deepEqual(JSON.parse(storedMeshText(mesh)), { ...stored, networks: [] });
+  assert.deepEqual(JSON.parse(storedMeshParts(mesh).join()), { ...stored, networks: [] });
 });

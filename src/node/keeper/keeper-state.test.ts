@@ -13,7 +13,7 @@ import {
   type KeeperState,
 } from "./keeper-state.ts";
 import { linkNames } from "./plugin/driver.ts";
-import { loadState, saveState } from "./state-file.ts";
+import { StateFile } from "./state-file.ts";
 
 const FILE = "/nowhere/state.json";
 const notSkipped = (error: unknown) => assert.fail(String(error));
@@ -49,7 +49,7 @@ const anyState: fc.Arbitrary<KeeperState> = fc
 test("a saved state is restored", () => {
   fc.assert(
     fc.property(anyState, (state) => {
-      assert.deepEqual(decodeState(encodeState(state), FILE, notSkipped), state);
+      assert.deepEqual(decodeState(encodeState(state).join(), FILE, notSkipped), state);
     }),
   );
 });
@@ -100,13 +100,14 @@ test("the file has the last saved state, and an unreadable one is set aside", as
   const directory = await mkdtemp(join(tmpdir(), "weft-keeper-"));
   try {
     const path = join(directory, "keeper", "state.json");
-    assert.deepEqual(await loadState(path, silentLogger), EMPTY_STATE);
+    assert.deepEqual(await new StateFile(path, silentLogger).load(), EMPTY_STATE);
     const state: KeeperState = { ...EMPTY_STATE, ports: [{ protocol: "tcp", port: 80 }] };
-    await saveState(path, EMPTY_STATE);
-    await saveState(path, state);
-    assert.deepEqual(await loadState(path, silentLogger), state);
+    const file = new StateFile(path, silentLogger);
+    await file.save(EMPTY_STATE);
+    await file.save(state);
+    assert.deepEqual(await new StateFile(path, silentLogger).load(), state);
     await writeFile(path, '{"format":1,"netw');
-    assert.deepEqual(await loadState(path, silentLogger), EMPTY_STATE);
+    assert.deepEqual(await new StateFile(path, silentLogger).load(), EMPTY_STATE);
     assert.equal(await readFile(`${path}.unreadable`, "utf8"), '{"format":1,"netw');
   } finally {
     await rm(directory, { recursive: true });

@@ -6,6 +6,7 @@
 import * as v from "valibot";
 import { type Json } from "../../base/data/decode.ts";
 import { whole } from "../../base/data/every-field.ts";
+import { type JsonParts, partsOf } from "../../base/data/json-parts.ts";
 import {
   type FileFormat,
   formatFields,
@@ -115,11 +116,11 @@ export const PORT_FIELDS = {
 };
 const portRequest = object(PORT_FIELDS);
 
-export function encodeState(state: KeeperState): string {
+export function encodeState(state: KeeperState): JsonParts {
   const { ports } = state;
   const networks = [...state.networks.values()];
   const endpoints = [...state.endpoints.values()];
-  return `${JSON.stringify({ ...formatFields(FORMAT), networks, endpoints, ports })}\n`;
+  return partsOf({ ...formatFields(FORMAT), networks, endpoints, ports });
 }
 
 /**

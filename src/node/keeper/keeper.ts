@@ -43,6 +43,7 @@ import {
   type PortResult,
 } from "./protocol.ts";
 import { SignalLog } from "./signal-log.ts";
+import { StateFile } from "./state-file.ts";
 import { StateKeeper } from "./state-keeper.ts";
 import { answers, closeServer, listenUnix } from "./unix-listener.ts";
 
@@ -95,7 +96,7 @@ export class Keeper implements Startable {
     this.#log = log;
     this.#clock = clock;
     this.#states = new StateKeeper({
-      path: join(init.dataDir, "keeper", "state.json"),
+      file: new StateFile(join(init.dataDir, "keeper", "state.json"), log),
       clock,
       log,
       onChange: (before, after) => this.#onState(before, after),
@@ -202,7 +203,7 @@ export class Keeper implements Startable {
     openGate();
     await this.#zones.stop();
     await this.#containerNames.stop({ handedOver: false });
-    await this.#names.flush();
+    await this.#names.checkpoint();
     await this.#states.stop();
     for (const server of [this.#control.server, this.#plugin]) server.closeAllConnections();
     const { pluginSocket, keeperSocket } = this.#init;
@@ -218,11 +219,13 @@ export class Keeper implements Startable {
     if (this.#handover !== "none") throw new ConflictError("the keeper is handing over already");
     this.#handover = "running";
     try {
+      // Most files are written here, while the Engine still gets answers.
+      await this.#names.checkpoint();
       const successor = await Successor.start(command);
       await this.#states.handOver(() =>
         this.#ports.frozen(async (reserved) => {
           await successor.pass(reserved);
-          await this.#names.flush();
+          await this.#names.checkpoint();
           await closeServer(this.#lock);
           await successor.finish();
         }),

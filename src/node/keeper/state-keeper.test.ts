@@ -4,7 +4,7 @@ import { setImmediate } from "node:timers/promises";
 import { writeFailure } from "../../base/disk/files.ts";
 import { createLogger, silentLogger } from "../../base/logger.ts";
 import { FakeClock } from "../../base/testing/fake-clock.ts";
-import type { KeeperState } from "./keeper-state.ts";
+import { EMPTY_STATE, type KeeperState } from "./keeper-state.ts";
 import { StateKeeper } from "./state-keeper.ts";
 
 /** A disk that refuses writes while `fault` is set. */
@@ -16,8 +16,12 @@ class FakeDisk {
     return this.#saved?.ports;
   }
 
-  async save(path: string, state: KeeperState): Promise<void> {
+  readonly load = async () => EMPTY_STATE;
+  readonly checkpoint = async () => {};
+
+  async save(state: KeeperState): Promise<void> {
     if (this.fault !== undefined) {
+      const path = "/var/lib/weft/keeper/state.json";
       throw writeFailure(path, Object.assign(new Error("write"), { code: this.fault }));
     }
     this.#saved = state;
@@ -28,11 +32,10 @@ function stateKeeperOn(disk: FakeDisk) {
   const clock = new FakeClock();
   const lines: string[] = [];
   const states = new StateKeeper({
-    path: "/var/lib/weft/keeper/state.json",
+    file: disk,
     clock,
     log: createLogger({ write: (line) => void lines.push(line) }),
     onChange: () => {},
-    save: (path, state) => disk.save(path, state),
   });
   const holding = (...ports: number[]) => ports.map((port) => ({ protocol: "tcp" as const, port }));
   const hold = (...ports: number[]) =>
@@ -74,14 +77,15 @@ test("containers that start together share writes, and each waits for its own ch
   const written: number[] = [];
   const disk = Promise.withResolvers<void>();
   const states = new StateKeeper({
-    path: "/nowhere",
     clock: new FakeClock(),
     log: silentLogger,
     onChange: () => {},
-    save: async (_path, state) => {
-      written.push(state.ports.length);
-      await disk.promise;
-    },
+    file: Object.assign(new FakeDisk(), {
+      save: async (state: KeeperState) => {
+        written.push(state.ports.length);
+        await disk.promise;
+      },
+    }),
   });
   const done: number[] = [];
   const changes = Array.from({ length: 100 }, async (_, at) => {

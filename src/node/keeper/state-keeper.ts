@@ -11,7 +11,7 @@ import { UnavailableError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import { Serial } from "../../base/serial.ts";
 import { EMPTY_STATE, type KeeperState } from "./keeper-state.ts";
-import { loadState, saveState } from "./state-file.ts";
+import type { StateFile } from "./state-file.ts";
 
 /** A disk that refused a write is tried again after this. */
 const SAVE_RETRY_MS = 5_000;
@@ -24,12 +24,10 @@ export class HandedOverError extends UnavailableError {
 }
 
 export interface StateKeeperComponents {
-  readonly path: string;
+  readonly file: Pick<StateFile, "load" | "save" | "checkpoint">;
   readonly clock: Clock;
   readonly log: Logger;
   readonly onChange: (before: KeeperState, after: KeeperState) => void;
-  /** Writes the state; to its file when absent. */
-  readonly save?: (path: string, state: KeeperState) => Promise<void>;
 }
 
 export class StateKeeper {
@@ -57,8 +55,7 @@ export class StateKeeper {
   }
 
   async load(): Promise<void> {
-    const { path, log } = this.#components;
-    this.#state = await loadState(path, log);
+    this.#state = await this.#components.file.load();
     this.#next = this.#state;
   }
 
@@ -89,6 +86,7 @@ export class StateKeeper {
       if (this.#handedOver) throw new HandedOverError();
       await this.#writes.idle();
       if (this.#unsaved) await this.#save(this.#state);
+      await this.#components.file.checkpoint();
       await work();
       this.#handedOver = true;
     });
@@ -100,6 +98,10 @@ export class StateKeeper {
     await this.#changes.idle();
     await this.#writes.run(() => this.#saveAgain());
     this.#retry?.cancel();
+    const { file, log } = this.#components;
+    await this.#writes
+      .run(() => file.checkpoint())
+      .catch((error: unknown) => log.error("cannot write the keeper's whole state", { error }));
   }
 
   #write(): Promise<void> {
@@ -144,8 +146,8 @@ export class StateKeeper {
   }
 
   async #save(state: KeeperState): Promise<void> {
-    const { path, log, save = saveState } = this.#components;
-    await save(path, state);
+    const { file, log } = this.#components;
+    await file.save(state);
     if (this.#unsaved) log.info("the keeper's state is on disk again");
     this.#unsaved = false;
     this.#retry?.cancel();

@@ -1,7 +1,8 @@
 /** Two hosts whose Engines have `userns-remap` and `live-restore`. */
 import assert from "node:assert/strict";
-import { readFileSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { after, before, describe, it } from "node:test";
+import { JournaledFile } from "../../../src/base/disk/journaled-file.ts";
 import type { Host } from "../../../src/lab/host.ts";
 import { Lab } from "../../../src/lab/lab.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
@@ -119,8 +120,8 @@ async function enableLiveRestore(host: Host): Promise<void> {
   const config = JSON.stringify({ ...REMAPPED, "live-restore": true });
   writeFileSync(host.path("/etc/docker/daemon.json"), config);
   process.kill(host.enginePid(), "SIGHUP");
-  const isKnown = () =>
-    readFileSync(host.path("/var/lib/weft/agent/tasks.jsonl"), "utf8").includes("keepsContainers");
+  const tasks = new JournaledFile(host.path("/var/lib/weft/agent/assigned.json"));
+  const isKnown = async () => (await tasks.read()).includes("keepsContainers");
   await until(isKnown, { what: "the daemon to know of live-restore" });
 }
 

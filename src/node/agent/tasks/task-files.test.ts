@@ -112,9 +112,7 @@ test("a task whose template refers to a missing file is rejected", async () => {
 
 /** The node's reports, its log and its files on disk. */
 function outputs(): string {
-  const files = ["memory.json", "tasks.json", "tasks.jsonl"].map((name) =>
-    join(directory, "agent", name),
-  );
+  const files = readdirSync(join(directory, "agent")).map((name) => join(directory, "agent", name));
   const texts = files.map((path) => readFileSync(path, "utf8"));
   return [...node.reporter.lines, ...node.logged, ...texts].join("\n");
 }
@@ -158,10 +156,7 @@ test("a task waits for a missing secret, and the data is in none of the agent's 
   await node.wait();
   assert.equal(node.reporter.statesOf("t1").at(-1), "running");
   const base64 = Buffer.from("hush-hush").toString("base64");
-  const memory = readFileSync(join(directory, "agent", "tasks.jsonl"), "utf8");
-  for (const text of [memory, node.logged.join("\n")]) {
-    assert.ok(!text.includes("hush-hush") && !text.includes(base64));
-  }
+  assert.ok(!outputs().includes("hush-hush") && !outputs().includes(base64));
 });
 
 test("files outlive the daemon, and go with the task", async () => {

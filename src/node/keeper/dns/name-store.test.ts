@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, readdirSync, rmSync, symlinkSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { createLogger } from "../../../base/logger.ts";
+import { createLogger, silentLogger } from "../../../base/logger.ts";
+import { countWrites } from "../../../base/testing/count-writes.ts";
 import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import { networkSetID } from "./name-sets.ts";
 import { NameStore } from "./name-store.ts";
@@ -30,4 +31,29 @@ test("names that a full disk refused are answered, logged once, and written when
   clock.advance(5_000);
   await names.flush();
   assert.deepEqual(readdirSync(directory), [`${SET}.json`]);
+});
+
+test("a changed name is written without the others, and the next keeper of either version finds it", async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), "weft-names-"));
+  t.after(() => rmSync(directory, { recursive: true, force: true }));
+  const open = () => new NameStore({ clock: new FakeClock(), log: silentLogger }, directory);
+  const group = (id: string, address: string) => ({
+    id,
+    entries: [{ names: [id], addresses: [address] }],
+  });
+  const frame = { set: SET, suffix: "net", subnets: [], remove: [] };
+  const names = open();
+  const put = Array.from({ length: 100 }, (_, at) => group(`web${at}`, `10.0.1.${at}`));
+  names.change({ ...frame, revision: "1", put });
+  await names.flush();
+  const count = await countWrites(t, directory);
+  names.change({ ...frame, base: "1", revision: "2", put: [group("web7", "10.0.2.7")] });
+  await names.flush();
+  assert.ok(count.bytes > 0 && count.bytes < 500, `${count.bytes} bytes`);
+  const next = open();
+  await next.load();
+  assert.deepEqual(next.get(SET)?.find("web7")?.addresses, ["10.0.2.7"]);
+  await next.checkpoint();
+  const whole = JSON.parse(readFileSync(join(directory, `${SET}.json`), "utf8"));
+  assert.deepEqual(whole.put, names.get(SET)?.groups);
 });

@@ -2,12 +2,15 @@
  * All sets of names, with a copy on disk, so a restarted keeper can answer at once. Files are written with a
  * delay. The daemon sends again what a crash loses.
  */
-import { mkdir, readdir, readFile, rename, rm, writeFile } from "node:fs/promises";
+import { mkdir, readdir } from "node:fs/promises";
 import { join } from "node:path";
 import { setImmediate } from "node:timers/promises";
 import type { Clock, Timer } from "../../../base/clock.ts";
+import { type JsonParts, listParts, objectParts } from "../../../base/data/json-parts.ts";
+import { onceForEach } from "../../../base/data/memo.ts";
 import { type FileFormat, formatFields, readFormatted } from "../../../base/disk/file-format.ts";
 import { DiskRefusedError, writeFailure } from "../../../base/disk/files.ts";
+import { JournaledFile } from "../../../base/disk/journaled-file.ts";
 import { ConflictError } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
 import { Serial } from "../../../base/serial.ts";
@@ -43,7 +46,8 @@ export class NameStore {
   /** New sets that have arrived only in part. */
   readonly #coming = new Map<string, NameSet>();
   readonly #unwritten = new Set<string>();
-  readonly #files = new Serial();
+  readonly #files = new Map<string, JournaledFile>();
+  readonly #writes = new Serial();
   readonly #clock: Clock;
   #writing: Timer | undefined;
   /** Whether the last write failed. */
@@ -106,8 +110,20 @@ export class NameStore {
     this.#writing = undefined;
     const sets = [...this.#unwritten];
     this.#unwritten.clear();
-    await this.#files.run(async () => {
+    await this.#writes.run(async () => {
       for (const set of sets) await this.#writeNow(set);
+    });
+  }
+
+  /** Like `flush`, and lets a keeper of 0.5.0 find all names. That version reads no journal. */
+  async checkpoint(): Promise<void> {
+    await this.flush();
+    await this.#writes.run(async () => {
+      for (const [set, file] of this.#files) {
+        await file
+          .checkpoint()
+          .catch((error: unknown) => this.#log.error("cannot write names", { set, error }));
+      }
     });
   }
 
@@ -125,16 +141,18 @@ export class NameStore {
     throw new ConflictError(`the keeper does not have revision ${base} of the names of ${set}`);
   }
 
-  async #load(file: string): Promise<void> {
-    const path = join(this.#directory, file);
+  async #load(name: string): Promise<void> {
+    const path = join(this.#directory, name);
+    const file = new JournaledFile(path);
     try {
-      const change = decodeNameSetChange(readFormatted(path, await readFile(path, "utf8"), FORMAT));
+      const change = decodeNameSetChange(readFormatted(path, await file.read(), FORMAT));
       const index = new NameIndex(change);
       index.change(change);
       this.#sets.set(change.set, { index, revision: REMEMBERED });
+      this.#files.set(change.set, file);
     } catch (error) {
       this.#log.error("cannot read names, and drops them", { path, error });
-      await rm(path, { force: true });
+      await file.remove();
     }
   }
 
@@ -148,10 +166,14 @@ export class NameStore {
   async #writeNow(set: string): Promise<void> {
     const path = join(this.#directory, `${nameSetID(set)}.json`);
     const index = this.get(set);
+    const file = this.#files.get(set) ?? new JournaledFile(path);
     try {
-      if (index === undefined) return await rm(path, { force: true });
-      await writeFile(`${path}.new`, textOf(set, index), { mode: 0o600 });
-      await rename(`${path}.new`, path);
+      if (index === undefined) {
+        this.#files.delete(set);
+        return await file.remove();
+      }
+      this.#files.set(set, file);
+      await file.write(await encodeSet(set, index));
       this.#isRefused = false;
     } catch (error) {
       this.#retryWrite(set, writeFailure(path, error));
@@ -171,15 +193,16 @@ export class NameStore {
   }
 }
 
-/** Encodes the whole set as a change, in parts, so that queries wait for one part at most. */
-async function* textOf(set: string, { frame, groups }: NameIndex): AsyncGenerator<string> {
+/** Encodes the whole set as a change, with pauses for queries. */
+async function encodeSet(set: string, { frame, groups }: NameIndex): Promise<JsonParts> {
   const whole: NameSetChange = { ...frame, set, revision: REMEMBERED, put: [], remove: [] };
   const { put: _none, ...rest } = whole;
-  yield `${JSON.stringify({ ...formatFields(FORMAT), ...rest }).slice(0, -1)},"put":[`;
+  const texts: string[] = [];
   for (let from = 0; from < groups.length; from += GROUPS_AT_ONCE) {
-    const part = groups.slice(from, from + GROUPS_AT_ONCE).map((group) => JSON.stringify(group));
-    yield `${from === 0 ? "" : ","}${part.join(",")}`;
+    texts.push(...groups.slice(from, from + GROUPS_AT_ONCE).map(textOf));
     await setImmediate();
   }
-  yield "]}";
+  return objectParts({ ...formatFields(FORMAT), ...rest }, { put: listParts(texts) });
 }
+
+const textOf = onceForEach((group: object) => JSON.stringify(group));

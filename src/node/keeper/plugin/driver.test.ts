@@ -33,7 +33,9 @@ const join = (endpointID: string): PluginRequest => ({
 test("an interface has the name that the agent wants, also after a restart of the keeper", () => {
   const wanted = { ...create(first, "10.255.0.5"), interfacePrefix: "mesh" };
   const { state } = run(EMPTY_STATE, network, wanted);
-  const restarted = decodeState(encodeState(state), "state.json", (error) => assert.ifError(error));
+  const restarted = decodeState(encodeState(state).join(), "state.json", (error) =>
+    assert.ifError(error),
+  );
   const { InterfaceName } = run(restarted, join(first)).response;
   assert.deepEqual(InterfaceName, { SrcName: "wca10000000000", DstPrefix: "mesh" });
 });
@@ -47,7 +49,7 @@ test("a user's name for an interface reaches Engines that take only a prefix, if
       ...create(first, "10.255.0.5"),
       interfaceName: DstName,
     });
-    const restarted = decodeState(encodeState(state), "state.json", assert.ifError);
+    const restarted = decodeState(encodeState(state).join(), "state.json", assert.ifError);
     const { InterfaceName } = run(restarted, join(first)).response;
     assert.deepEqual(InterfaceName, { SrcName: "wca10000000000", DstPrefix, DstName });
   }
