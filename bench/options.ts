@@ -11,6 +11,7 @@ export const PARTS = [
   "control",
   "starts",
   "deploys",
+  "costs",
   "updates",
   "images",
   "volumes",
@@ -50,6 +51,7 @@ Measures Weft on hosts of the lab. Needs root. Parts:
   control     joining, deploying and stopping, compared with Docker Swarm
   starts      CPU time for a task's start on two Docker Engines, compared with Docker Swarm
   deploys     100 services at once on two Docker Engines, compared with Docker Swarm
+  costs       CPU time of docker service logs, and a crash's disk writes, compared with Docker Swarm
   updates     replacing a service's tasks, compared with Docker Swarm
   images      an image of 500 MB to one and to three nodes, compared with docker save | docker load
   volumes     weft volume move of PostgreSQL with 1 GB, compared with a plain rsync

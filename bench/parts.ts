@@ -1,5 +1,6 @@
 /** The function that measures each part. */
 import { benchControl } from "./control/control.ts";
+import { benchCosts } from "./costs/costs.ts";
 import { benchDrains } from "./drains/drains.ts";
 import { benchExec } from "./exec/exec.ts";
 import { benchFailures } from "./failures/failures.ts";
@@ -32,6 +33,7 @@ export const ALL_PARTS: Parts = {
   control: benchControl,
   starts: benchStarts,
   deploys: benchDeploys,
+  costs: benchCosts,
   updates: benchUpdates,
   images: benchImages,
   volumes: benchVolumes,

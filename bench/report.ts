@@ -2,6 +2,8 @@
 
 import type { ControlReport } from "./control/control.ts";
 import { renderControl } from "./control/table.ts";
+import type { CostsReport } from "./costs/costs.ts";
+import { renderCosts } from "./costs/table.ts";
 import type { DrainsReport } from "./drains/drains.ts";
 import { renderDrains } from "./drains/table.ts";
 import type { ExecReport } from "./exec/exec.ts";
@@ -57,6 +59,7 @@ export interface Report {
   readonly control?: ControlReport;
   readonly starts?: StartsReport;
   readonly deploys?: DeploysReport;
+  readonly costs?: CostsReport;
   readonly updates?: UpdatesReport;
   readonly images?: ImagesReport;
   readonly volumes?: VolumesReport;
@@ -84,6 +87,7 @@ function renderParts(report: Report): readonly string[] {
     control: report.control && renderControl(report.control),
     starts: report.starts && renderStarts(report.starts),
     deploys: report.deploys && renderDeploys(report.deploys),
+    costs: report.costs && renderCosts(report.costs),
     updates: report.updates && renderUpdates(report.updates),
     images: report.images && renderImages(report.images),
     volumes: report.volumes && renderVolumes(report.volumes),

@@ -13,7 +13,7 @@ export interface CPUTime {
   readonly ownMs: number;
 }
 
-const ENGINE_PROGRAMS = new Set(["dockerd", "containerd"]);
+export const ENGINE_PROGRAMS = new Set(["dockerd", "containerd"]);
 
 /**
  * Moves the hosts' programs into the control groups that their containers run in, and returns a function that reads
@@ -45,7 +45,9 @@ function groupHost(lab: Lab, host: Host): { readonly whole: string; readonly own
   return { whole, own };
 }
 
-function processesOf(host: Host): readonly { readonly pid: string; readonly program: string }[] {
+export function processesOf(
+  host: Host,
+): readonly { readonly pid: string; readonly program: string }[] {
   const namespace = readlinkSync(`/proc/${host.pid}/ns/pid`);
   return readdirSync("/proc").flatMap((pid) => {
     try {
