@@ -17,10 +17,11 @@ export async function listContainers(call: ApiCall): Promise<Answer> {
   const path = withLocalNetworks(call);
   const url = tasks === true ? withTaskLabel(path) : path;
   const ingress = ingressOf(call);
-  return await rewritten(call, url, async (all, placeholders) => {
+  return await rewritten(call, url, async (all) => {
     if (!Array.isArray(all)) return all;
     const rows = decodeContainerRows(all);
     const wanted = tasks === false ? rows.filter(({ Labels }) => !(TASK_LABEL in Labels)) : rows;
+    const placeholders = await PlaceholderMapping.of(call, wanted);
     const shown = await Promise.all(
       wanted.map(async (row) => {
         const taskID = row.Labels[TASK_LABEL];
@@ -63,10 +64,11 @@ function withTaskLabel(path: string): string {
 
 export async function inspectContainer(call: ApiCall): Promise<Answer> {
   const ingress = ingressOf(call);
-  return await rewritten(call, call.url, async (value, placeholders) => {
+  return await rewritten(call, call.url, async (value) => {
     if (!isRecord(value)) return value;
     const container = decodeContainer(value);
     const taskID = container.Config.Labels[TASK_LABEL];
+    const placeholders = await PlaceholderMapping.of(call, [container]);
     const described = placeholders.container(container);
     if (taskID === undefined) return described;
     const isExposed = container.State.Running && ingress in container.NetworkSettings.Networks;
@@ -113,13 +115,12 @@ export async function renameContainer(call: ApiCall): Promise<Answer> {
 async function rewritten(
   call: ApiCall,
   url: string,
-  rewrite: (value: unknown, placeholders: PlaceholderMapping) => Promise<unknown>,
+  rewrite: (value: unknown) => Promise<unknown>,
 ): Promise<Answer> {
-  const placeholders = await PlaceholderMapping.read(call);
-  if (placeholders.isEmpty) return await passOn(call, { url });
+  if (call.context.backend.status().state === "inactive") return await passOn(call, { url });
   const { status, headers, body } = await call.context.engine.get(url, call.signal);
   const value = status === 200 ? jsonOf({ body }) : undefined;
-  const shown = await rewrite(value, placeholders);
+  const shown = await rewrite(value);
   if (shown !== value) return { status, body: shown };
   const type = headers["content-type"] ?? "application/json";
   call.response.writeHead(status, { "Content-Type": type, "Content-Length": body.length });

@@ -27,6 +27,8 @@ const api = testApi();
 
 beforeEach(async () => {
   api.engine.answers.set("GET /networks", [200, JSON.stringify(LOCAL)]);
+  for (const network of LOCAL)
+    api.engine.answers.set(`GET /networks/${network.Id}`, [200, JSON.stringify(network)]);
   await api.backend.store.update((tx) => {
     for (const { id } of tx.list("network")) tx.delete("network", id);
     tx.put("network", makeOverlay({ id: LAN, name: "lan", subnet: "10.0.1.0/24" }));
@@ -74,9 +76,26 @@ describe("a container on the cluster's networks", () => {
       await shown(),
       container({ lan: { NetworkID: LAN }, "": { NetworkID: "" }, other: null }),
     );
-    const foreign = { Id: "g0ne", Name: "lan", Labels: {} };
-    api.engine.answers.set("GET /networks", [200, JSON.stringify([foreign])]);
-    assert.deepEqual(await shown(), local);
+  });
+
+  it("keeps the ID of the Engine's own network of the same name, also after a failed request", async () => {
+    const local = container({ lan: { NetworkID: "f0reign" } });
+    api.engine.answers.set("GET /containers/c1/json", [200, JSON.stringify(local)]);
+    api.engine.answers.set("GET /networks/f0reign", [500, "{}"]);
+    await api.get("/containers/c1/json");
+    api.engine.answers.set("GET /networks/f0reign", [200, '{"Id":"f0reign","Name":"lan"}']);
+    assert.deepEqual(await api.get("/containers/c1/json"), local);
+  });
+
+  it("costs the Engine one request for each inspection, and one for each new network", async () => {
+    const path = "/containers/c1/json";
+    const local = container({ lan: { NetworkID: "10ca1-lan" }, old: { NetworkID: "g0ne" } });
+    api.engine.answers.set(`GET ${path}`, [200, JSON.stringify(local)]);
+    assert.deepEqual(await api.get(path), await api.get(path));
+    assert.deepEqual(
+      api.engine.seen.map(({ url }) => url).filter((url) => /^\/(containers|networks)/.test(url)),
+      [path, "/networks/10ca1-lan", "/networks/g0ne", path],
+    );
   });
 
   it("is the Engine's unchanged answer without a network of the cluster", async () => {

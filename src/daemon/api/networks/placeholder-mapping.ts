@@ -10,9 +10,9 @@ import type {
   ContainerRow,
   DockerContainer,
   DockerEndpoint,
-  DockerNetwork,
 } from "../../../shared/docker/engine-objects.ts";
 import { engineNetworks } from "../engine/engine-networks.ts";
+import type { NetworkIdentity } from "../engine/network-identities.ts";
 import type { ApiCall } from "../request/call.ts";
 import type { Filters } from "../request/filters.ts";
 import { withAliases } from "./aliases.ts";
@@ -28,10 +28,10 @@ export class PlaceholderMapping {
   /** IDs of the Engine's own networks. */
   readonly #own: ReadonlySet<string>;
 
-  /** `local`: the Engine's list of its networks. */
-  constructor(networks: readonly Network[], local: readonly DockerNetwork[]) {
+  /** `local`: the Engine's networks. */
+  constructor(networks: readonly Network[], local: readonly NetworkIdentity[]) {
     this.#networks = networks;
-    const isOurs = ({ Labels }: DockerNetwork) => NETWORK_LABEL in Labels;
+    const isOurs = ({ Labels }: NetworkIdentity) => NETWORK_LABEL in Labels;
     this.#own = new Set(local.filter((each) => !isOurs(each)).map(({ Id }) => Id));
     const ids = local.filter(isOurs).flatMap(({ Id, Name, Labels }) => {
       // The placeholder of the ingress network has no label with an ID. It is found by its name.
@@ -49,6 +49,22 @@ export class PlaceholderMapping {
     return new PlaceholderMapping(backend.networks(), local);
   }
 
+  /** Knows only the networks of these containers. A list of all costs the Engine several times as much as an inspection. */
+  static async of(
+    { context, signal }: ApiCall,
+    containers: readonly (DockerContainer | ContainerRow)[],
+  ): Promise<PlaceholderMapping> {
+    const endpoints = containers.flatMap(({ NetworkSettings }) =>
+      Object.values(NetworkSettings.Networks),
+    );
+    const local: NetworkIdentity[] = [];
+    for (const id of new Set(endpoints.map(({ NetworkID }) => NetworkID))) {
+      const found = id === "" ? undefined : await context.networkIdentities.of(id, signal);
+      if (found !== undefined) local.push(found);
+    }
+    return new PlaceholderMapping(context.backend.networks(), local);
+  }
+
   /**
    * The ID of a placeholder's network; undefined for the Engine's own networks. A placeholder created after the list
    * was read is found by its name in `networks`.
@@ -63,10 +79,6 @@ export class PlaceholderMapping {
     this.#ids.delete([...this.#ids.keys()].at(-IDS_MAX) ?? "");
     this.#ids.set(localID, id);
     return id;
-  }
-
-  get isEmpty(): boolean {
-    return this.#networks.length === 0 && this.#ids.size === 0;
   }
 
   /** Replaces the placeholders' IDs and prefix lengths in a container. Returns its `raw` when it has none. */

@@ -8,6 +8,7 @@ import type { Codec } from "../../../shared/cluster/objects/schema.ts";
 import type { EngineProxy, ForwardOptions } from "../engine/engine-proxy.ts";
 import type { ImageLookups } from "../engine/image-lookups.ts";
 import type { ImagePorts } from "../engine/image-ports.ts";
+import type { NetworkIdentities } from "../engine/network-identities.ts";
 import type { ClusterEvents } from "../system/cluster-events.ts";
 import { decodeText } from "../wire/parse-json.ts";
 import type { NodeBackend, Prerequisite } from "./backend.ts";
@@ -18,6 +19,7 @@ export interface ApiContext {
   readonly backend: NodeBackend;
   readonly engine: EngineProxy;
   readonly images: ImagePorts;
+  readonly networkIdentities: NetworkIdentities;
   readonly lookups: ImageLookups;
   readonly events: ClusterEvents;
   readonly clock: Clock;

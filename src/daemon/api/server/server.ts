@@ -33,6 +33,7 @@ import { EngineProxy } from "../engine/engine-proxy.ts";
 import { checkClientVersion, EngineVersionCache } from "../engine/engine-version.ts";
 import { ImageLookups } from "../engine/image-lookups.ts";
 import { ImagePorts } from "../engine/image-ports.ts";
+import { NetworkIdentities } from "../engine/network-identities.ts";
 import { Http2Sessions } from "../http2/http2-sessions.ts";
 import { ALPN_PROTOCOLS } from "../http2/protocol-choice.ts";
 import { TaskRelay } from "../relay/task-relay.ts";
@@ -115,6 +116,7 @@ export class ApiServer implements Startable {
       backend: init.backend,
       engine: this.#engine,
       images: new ImagePorts(this.#engine),
+      networkIdentities: new NetworkIdentities(this.#engine),
       lookups: new ImageLookups(init.clock),
       events: new ClusterEvents(init.backend, init.clock),
       clock: init.clock,
