@@ -16,6 +16,11 @@ function runProject(files: Files, ...args: readonly string[]) {
 }
 
 function runNode(files: Files, argv: readonly string[], env = {}) {
+  const { status, stdout } = outputOf(files, argv, env);
+  return { status, passed: Number(/^ℹ pass (\d+)/m.exec(stdout)?.[1]) };
+}
+
+function outputOf(files: Files, argv: readonly string[], env = {}) {
   using project = mkdtempDisposableSync(join(tmpdir(), "weft-runner-"));
   const cwd = project.path;
   for (const folder of ["src/base", "test"]) mkdirSync(join(cwd, folder), { recursive: true });
@@ -24,8 +29,7 @@ function runNode(files: Files, argv: readonly string[], env = {}) {
     const imports = 'import { after, before, beforeEach, test } from "node:test";';
     writeFileSync(join(cwd, `src/base/${name}.test.ts`), `${imports}\n${text}`);
   }
-  const { status, stdout } = spawnSync(process.execPath, argv, { cwd, env, encoding: "utf8" });
-  return { status, passed: Number(/^ℹ pass (\d+)/m.exec(stdout)?.[1]) };
+  return spawnSync(process.execPath, argv, { cwd, env, encoding: "utf8" });
 }
 
 test("a file's hooks break only its own tests", () => {
@@ -52,6 +56,26 @@ test("a suite and all others together run each test once", () => {
   const files = { a: PASSES + PASSES, "a.root": PASSES };
   assert.deepEqual(runProject(files, "unit"), { status: 0, passed: 2 });
   assert.deepEqual(runProject(files, "--except", "unit"), { status: 0, passed: 1 });
+});
+
+test("a failure prints the end of the daemons' logs, and the summary keeps the causes", () => {
+  const files = {
+    "a.root": `import fs from "node:fs";
+      test("fails", () => {
+        const logs = process.env.WEFT_LAB_LOGS;
+        fs.mkdirSync(logs, { recursive: true });
+        const lines = (text, count) => (text + "\\n").repeat(count);
+        const log = lines("early", 1) + lines("usual", 99) + lines("level=warn full disk", 1) + lines("late", 9);
+        fs.writeFileSync(logs + "/lab.n1.daemon.log", log);
+        throw new Error("the command " + "word ".repeat(999) + "its cause");
+      });`,
+    "b.root": 'throw new Error("the crash");',
+  };
+  const { stdout } = outputOf(files, [join(TEST, "run.ts"), "root"]);
+  const [output = "", summary = ""] = stdout.split(/^suite +tests/m);
+  assert.match(output, /the load is \d.*\nlab.n1.daemon.log:\n( +usual\n)+.*full disk\n +late/);
+  assert.match(summary, /the command .* … .* its cause\n.*the load is.*\n.*n1.*\n.*full disk\n/);
+  assert.match(summary, /Error: the crash/);
 });
 
 const RUNNERS = {

@@ -3,14 +3,16 @@
  * runs all suites but `slow`, and `--except` leaves out the named ones too.
  * Each file runs once, even if another one fails. Skipped tests are listed with their reasons.
  */
-import { existsSync, globSync, mkdirSync, statSync, writeFileSync } from "node:fs";
+import { existsSync, globSync, mkdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join, relative, resolve } from "node:path";
 import { run } from "node:test";
 import { spec } from "node:test/reporters";
 import { systemClock, within } from "../src/base/clock.ts";
 import { messageOf } from "../src/base/errors.ts";
+import { lastLines } from "../src/lab/process.ts";
 import { isForbiddenSkip, skipReasonOf } from "./support/allowed-skips.ts";
+import { type FailureReport, failureReport, shortened } from "./support/failure-report.ts";
 import { killRunOf } from "./support/overdue.ts";
 import {
   add,
@@ -153,8 +155,8 @@ interface Pool {
   readonly byFile: Map<string, Counts>;
 }
 
-/** The summary has this much of a failure's message. It may be the only part of the output that a CI system keeps. */
-const MESSAGE_MAX = 600;
+/** The logs of failed files stay here. */
+const LOGS = ".weft-lab/logs";
 /** A cancelled file is killed after this further time. */
 const CANCELLING_MS = 30_000;
 
@@ -303,20 +305,30 @@ async function runFile(pool: Pool, file: string): Promise<void> {
   const { byFile, suiteOf, timeoutMs } = pool;
   // A file that ends without a result has failed.
   byFile.set(file, { ...NOTHING, tests: 1, failed: 1 });
+  const logs = join(LOGS, `${file.replaceAll("/", "-")}.${Date.now()}`);
   const events = run({
     files: [file],
     timeout: timeoutMs,
     execArgv: [HEAP, "--import", LEFT_OPEN],
-    env: { ...process.env, ...ENVIRONMENTS[pool.name] },
+    env: { ...process.env, ...ENVIRONMENTS[pool.name], WEFT_LAB_LOGS: resolve(logs) },
   });
   const failedTests: string[] = [];
+  // Later failures in a file often follow from the first one.
+  let report: FailureReport | undefined;
+  let stderr = "";
+  events.on("test:stderr", ({ message }) => {
+    stderr += message;
+  });
   events.on("test:fail", ({ name, details: { error } }) => {
+    report ??= failureReport(logs);
     // A suite fails with its tests.
-    const cause = error.cause ?? error;
-    if (!("failureType" in error && error.failureType === "subtestsFailed"))
-      failedTests.push(
-        `${name}: ${messageOf(cause).replaceAll(/\s+/g, " ").slice(0, MESSAGE_MAX)}`,
-      );
+    const type = "failureType" in error ? error.failureType : undefined;
+    if (type === "subtestsFailed") return;
+    // A failed hook cancels all tests of its suite, and only the hook has the cause.
+    if (type === "cancelledByParent" && failedTests.length > 0) return;
+    // Node's message for a process that has crashed is only "test failed".
+    const crash = "exitCode" in error ? lastLines(stderr) : "";
+    failedTests.push(`${name}: ${shortened(`${messageOf(error.cause ?? error)} ${crash}`)}`);
   });
   const forbiddenSkips: string[] = [];
   events.on("test:pass", ({ name, ...marks }) => {
@@ -335,6 +347,7 @@ async function runFile(pool: Pool, file: string): Promise<void> {
     for await (const chunk of events.compose(spec)) text += String(chunk);
   })();
   if (!(await within(systemClock, timeoutMs + CANCELLING_MS, reading))) {
+    report ??= failureReport(logs);
     killRunOf(file);
     byFile.set(file, { ...NOTHING, tests: 1, failed: 1, durationMs: timeoutMs });
     failedTests.push(`the file did not end within ${timeoutMs / 1_000} s, and was killed`);
@@ -344,9 +357,11 @@ async function runFile(pool: Pool, file: string): Promise<void> {
   const counted = byFile.get(file) ?? NOTHING;
   if (!hasFailed(counted)) byFile.set(file, { ...counted, failed: failedTests.length });
   print(`\n── ${file}\n${text.replaceAll(TOTALS, "")}`);
+  if (report === undefined) rmSync(logs, { recursive: true, force: true });
+  else print(`\nAt the first failure, ${report.long.join("\n")}\n`);
   const counts = byFile.get(file) ?? NOTHING;
   byFile.set(file, { ...counts, failed: counts.failed + forbiddenSkips.length });
-  failedTests.push(...forbiddenSkips);
+  failedTests.push(...forbiddenSkips, ...(report?.short ?? []));
   if (hasFailed(byFile.get(file) ?? NOTHING)) suiteOf.get(file)?.failures.set(file, failedTests);
 }
 

@@ -9,6 +9,7 @@ import { type Engines, enginesInTurn, NEW_ENGINE_CONFIG, NEW_ENGINE_ETC } from "
 import { cleanUpAtExit } from "./exit.ts";
 import { Host } from "./host.ts";
 import type { ImageName } from "./images.ts";
+import { keepLog } from "./kept-logs.ts";
 import { Lan, lanAddress } from "./lan.ts";
 import { Machine, type MachineInit, type Neighbour } from "./machine.ts";
 import { REGISTRY_ENGINE_CONFIG, Registry, type RegistryInit } from "./registry.ts";
@@ -131,6 +132,7 @@ export class Lab implements AsyncDisposable {
       this.#registry = await Registry.start(this.lan, this.runDir, init.registry);
     }
     const bootHost = async (host: Host) => {
+      for (const program of ["daemon", "engine"]) keepLog(host.logFile(program));
       await host.boot();
       if (engine && images.length > 0) await host.startEngineWith(images);
       else if (engine) await host.startEngine();

@@ -4,7 +4,6 @@
  */
 
 import assert from "node:assert/strict";
-import { cpSync, mkdirSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import type { MeshAnswer } from "../../src/daemon/api/weft/mesh/mesh-answer.ts";
 import { REPOSITORY } from "../../src/lab/directories.ts";
@@ -323,10 +322,7 @@ export class Swarm implements AsyncDisposable {
     return names.filter((name) => services.includes(name));
   }
 
-  /** With WEFT_E2E_LOGS=DIR, keeps the logs of the daemons and Engines there. */
   async [Symbol.asyncDispose](): Promise<void> {
-    const dir = process.env["WEFT_E2E_LOGS"];
-    if (dir !== undefined) keepLogs(this.lab, join(dir, this.lab.id));
     await this.lab[Symbol.asyncDispose]();
   }
 
@@ -385,17 +381,5 @@ async function explained<Value>(
     return await until(look, { what: "it", timeoutMs });
   } catch (cause) {
     throw new Error(`timed out after ${timeoutMs} ms waiting for ${await what()}`, { cause });
-  }
-}
-
-function keepLogs(lab: Lab, dir: string): void {
-  for (const machine of readdirSync(lab.runDir, { withFileTypes: true })) {
-    if (!machine.isDirectory()) continue;
-    const from = join(lab.runDir, machine.name);
-    const to = join(dir, machine.name);
-    mkdirSync(to, { recursive: true });
-    for (const file of readdirSync(from)) {
-      if (file.endsWith(".log")) cpSync(join(from, file), join(to, file));
-    }
   }
 }
