@@ -1,6 +1,6 @@
 # `make demo` and `make test` do their own set-up; everything else is in docs/internals/hacking.md.
 .DEFAULT_GOAL := help
-.PHONY: lint lint-lua types help setup service deps build deb rpm tarball release cluster demo test test-slow hosts release-check machines check sim sim-gossip lab bench kernel soak chaos migration clean
+.PHONY: lint lint-lua types help setup service deps build deb rpm tarball release cluster demo test test-slow hosts release-check search machines check sim sim-gossip lab bench kernel soak chaos migration clean
 
 # The Node.js that the project pins, and its tools; a shell that became root by su lacks the system's.
 export PATH := $(CURDIR)/node_modules/.bin:$(PATH):/usr/sbin:/sbin
@@ -45,14 +45,10 @@ cluster: ## install or upgrade Weft over SSH: make cluster HOSTS='root@n1 root@n
 demo: setup ## three hosts form a cluster, publish a service, and every host answers (root)
 	@bin/weft demo
 
-test: ## all but the slow tests: format, lint, types, unit tests, kernel tests, real hosts (root)
+test: ## format, lint, types, unit tests, kernel tests, real hosts; SUITES=slow runs the rest of CI (root)
 	@scripts/setup.sh $(if $(filter slow,$(SUITES)),slow,test)
 	@$(MAKE) --no-print-directory --jobs=2 --output-sync lint lint-lua types
 	@node test/run.ts $(SUITES)
-
-test-slow: ## the slow tests, which CI runs after `make test` (root)
-	@scripts/setup.sh slow
-	@node test/run.ts slow
 
 lint types:
 	@node --run $@
@@ -60,33 +56,15 @@ lint types:
 lint-lua:
 	@luacheck --quiet --no-color src
 
-# The checks before a release fail on a skip, as CI does.
-STRICT_TEST = WEFT_STRICT_SKIPS=1 node --test --test-reporter=spec --test-reporter-destination=stdout \
-  --test-reporter=./test/support/skip-reporter.ts --test-reporter-destination=stderr
-
-release-check: ## what CI does not run: the packages on Debian 12 and 13 with systemd, npm's ways, and `make machines` (root)
+release-check: ## the fixed list before a release: packages, machines, kernels, the soak; PART='kernel soak' selects (root)
 	@scripts/setup.sh release
-	@$(STRICT_TEST) --test-concurrency=1 'test/release/*.test.ts'
-	@$(MAKE) --no-print-directory machines
+	@node test/runs/main.ts release-check $(PART)
 
-machines: ## the Debian package on two emulated machines with their own kernels, a reboot and a power failure (root)
-	@scripts/setup.sh machines
-	@WEFT_LAB_PATIENCE=10 $(STRICT_TEST) --test-concurrency=1 'test/machines/*.test.ts'
+search: deps ## look for new faults for MINUTES=30 (root); PART='seeds triples' needs no root; REPLAY=… repeats a finding
+	@node test/runs/main.ts $(if $(REPLAY),replay $(REPLAY),search $(or $(MINUTES),30) $(PART))
 
 check: deps ## what needs no root: format, lint, types and npm test
 	@node --run check
-
-sim: deps ## whole clusters under random faults in virtual time, for MINUTES=10, then all triples of events; SEED=17 replays one
-ifeq ($(REPLAY)$(SHAPES),)
-	@node test/sim/cluster/main.ts $(if $(SEED),--seed=$(SEED)) $(if $(SIZE),--size=$(SIZE)) \
-	  $(if $(filter-out 0 no false,$(KEEP_ROLES)),--keep-roles) $(if $(MINUTES),--minutes=$(MINUTES))
-endif
-ifeq ($(SEED)$(SIZE)$(KEEP_ROLES)$(MINUTES),)
-	@node test/sim/explorer/main.ts $(if $(REPLAY),--replay $(REPLAY),$(SHAPES))
-endif
-
-sim-gossip: deps ## the gossip alone on a simulated network, thousands of seeds; SEED=17 replays one
-	@SIM_FACTOR=$${SIM_FACTOR:-10} node test/run.ts test/sim/*.test.ts
 
 lab: setup ## three hosts to play with, until Ctrl-C (root)
 	@node src/lab/main.ts
@@ -95,23 +73,45 @@ bench: ## measure performance: make bench PART='paths control' BENCH=--quick (ro
 	@scripts/setup.sh bench
 	@node --run bench -- $(foreach part,$(PART),--only $(part)) $(BENCH)
 
-hosts: ## tests on hosts of other Debian releases, before a release of Weft: RELEASES='trixie forky' (root)
+clean: ## remove what was built here
+	rm -rf dist .weft-lab
+
+# The targets of earlier releases. `test`, `release-check` and `search` include their tests.
+
+test-slow:
+	@scripts/setup.sh slow
+	@node test/run.ts slow
+
+machines:
+	@scripts/setup.sh machines
+	@node test/runs/main.ts release-check machines
+
+migration: setup
+	@node test/run.ts migration
+
+hosts:
 	@scripts/setup.sh test
 	@test/run-releases.sh $(RELEASES)
 
-kernel: setup ## tests on the kernels of Debian 11, 12 and 13, emulated: KERNELS=trixie FILES='test/kernel/cluster.test.ts' (root)
+kernel: setup
 	@KERNELS='$(KERNELS)' test/kernel/run.sh $(FILES)
 
-soak: ## a year in an operator's life, and what clients lost: make soak SOAK='--minutes 10 --seed 7' (root)
+soak:
 	@scripts/setup.sh soak
 	@node --disable-warning=ExperimentalWarning test/soak/main.ts $(SOAK)
 
-chaos: setup ## three or five managers under faults, and which writes they lost: make chaos CHAOS='--minutes 10 --seed 7' (root)
+chaos: setup
 	@node --test --test-concurrency=1 'test/chaos/*.test.ts'
 	@node --disable-warning=ExperimentalWarning test/chaos/main.ts $(CHAOS)
 
-migration: setup ## a Docker Swarm of three managers moves to Weft under requests, and returns (root)
-	@node --test 'test/migration/*.test.ts'
+sim: deps
+ifeq ($(REPLAY)$(SHAPES),)
+	@node test/sim/cluster/main.ts $(if $(SEED),--seed=$(SEED)) $(if $(SIZE),--size=$(SIZE)) \
+	  $(if $(filter-out 0 no false,$(KEEP_ROLES)),--keep-roles) $(if $(MINUTES),--minutes=$(MINUTES))
+endif
+ifeq ($(SEED)$(SIZE)$(KEEP_ROLES)$(MINUTES),)
+	@node test/sim/explorer/main.ts $(if $(REPLAY),--replay $(REPLAY),$(SHAPES))
+endif
 
-clean: ## remove what was built here
-	rm -rf dist .weft-lab
+sim-gossip: deps
+	@SIM_FACTOR=$${SIM_FACTOR:-10} node test/run.ts test/sim/*.test.ts

@@ -6,6 +6,7 @@
 #   setup.sh release  the same, and those of the release check
 #   setup.sh machines the same, and the emulator
 #   setup.sh soak     the same, and those of the soak
+#   setup.sh search   the same, and those of all searches
 #   setup.sh bench    the same, and the benchmark's programs
 #   setup.sh deps     npm packages only (needs no root)
 # A fresh Debian 12 or 13 with git and make is enough. The script installs only what is missing. It neither starts nor
@@ -45,7 +46,8 @@ slow="sshd:openssh-server ssh:openssh-client ansible-playbook:ansible prometheus
   pg_ctlcluster:postgresql restic:restic setfattr:attr setfacl:acl setcap:libcap2-bin lego:lego knotd:knot"
 soak="pg_ctlcluster:postgresql restic:restic"
 machines="qemu-system-x86_64:qemu-system-x86 mmdebstrap:mmdebstrap mkfs.ext4:e2fsprogs ssh:openssh-client"
-release="rpmbuild:rpm lego:lego knotd:knot"
+kernels="qemu-system-x86_64:qemu-system-x86 mmdebstrap:mmdebstrap modprobe:kmod cpio:cpio xz:xz-utils"
+release="rpmbuild:rpm $soak $machines $kernels"
 bench="$soak keepalived:keepalived wrk:wrk iperf3:iperf3 dnsperf:dnsperf caddy:caddy h2load:nghttp2-client $stream
   /usr/lib/python3/dist-packages/requests/__init__.py:python3-requests /usr/share/nodejs/ws/package.json:node-ws"
 
@@ -57,11 +59,12 @@ main() {
     release) need_lab; install_packages "$required $test $slow $release"; install_docker_cli; install_tools ;;
     machines) need_lab; install_packages "$required $machines $(npm_package)" ;;
     soak) need_lab; install_packages "$required $soak $(npm_package)"; install_docker_cli; install_proxies ;;
+    search) need_lab; install_packages "$required $test $slow $soak $kernels"; install_docker_cli; install_proxies ;;
     bench) need_lab; install_packages "$required $bench $(npm_package)"; install_proxies ;;
     deps) install_modules; link_node; return ;;
-    *) fail "unknown argument $1; it takes none, 'test', 'slow', 'release', 'machines', 'soak', 'bench' or 'deps'" ;;
+    *) fail "unknown argument $1; it takes none, 'test', 'slow', 'release', 'machines', 'soak', 'search', 'bench' or 'deps'" ;;
   esac
-  case "${1:-}" in test | slow | release | soak) install_new_engine ;; esac
+  case "${1:-}" in test | slow | release | soak | search) install_new_engine ;; esac
   install_etcd
   install_modules
   link_node

@@ -78,21 +78,14 @@ test("a failure prints the end of the daemons' logs, and the summary keeps the c
   assert.match(summary, /Error: the crash/);
 });
 
-const RUNNERS = {
-  CI: [join(TEST, "run.ts"), "unit"],
-  "a release check": ["--test", "--test-reporter=./test/support/skip-reporter.ts", "src/**/*.ts"],
-};
-
-for (const [name, argv] of Object.entries(RUNNERS)) {
-  test(`${name} fails on a skip, unless its reason is listed`, () => {
-    const statusAfter = (call: string, reason: string, option = "skip") => {
-      const files = { a: `${PASSES} ${call}("skips", { ${option}: "${reason}" }, () => {});` };
-      return runNode(files, argv, { WEFT_STRICT_SKIPS: "1" }).status;
-    };
-    assert.equal(statusAfter("test", "the download failed"), 1);
-    assert.equal(statusAfter("test.describe", "the download failed"), 1);
-    assert.equal(statusAfter("test", ""), 1);
-    assert.equal(statusAfter("test", "later", "todo"), 1);
-    assert.equal(statusAfter("test", "this kernel has no SCTP"), 0);
-  });
-}
+test("a strict run fails on a skip, unless its reason is listed", () => {
+  const statusAfter = (call: string, reason: string, option = "skip") => {
+    const files = { a: `${PASSES} ${call}("skips", { ${option}: "${reason}" }, () => {});` };
+    return runNode(files, [join(TEST, "run.ts"), "unit"], { WEFT_STRICT_SKIPS: "1" }).status;
+  };
+  assert.equal(statusAfter("test", "the download failed"), 1);
+  assert.equal(statusAfter("test.describe", "the download failed"), 1);
+  assert.equal(statusAfter("test", ""), 1);
+  assert.equal(statusAfter("test", "later", "todo"), 1);
+  assert.equal(statusAfter("test", "this kernel has no SCTP"), 0);
+});

@@ -1,6 +1,6 @@
 /**
  * Runs test suites and summarizes the results: `node test/run.ts unit netns e2e`, or single files. Without arguments it
- * runs all suites but `slow`, and `--except` leaves out the named ones too.
+ * runs all of CI's suites but `slow`, and `--except` leaves out the named ones too.
  * Each file runs once, even if another one fails. Skipped tests are listed with their reasons.
  */
 import { existsSync, globSync, mkdirSync, rmSync, statSync, writeFileSync } from "node:fs";
@@ -11,6 +11,7 @@ import { spec } from "node:test/reporters";
 import { systemClock, within } from "../src/base/clock.ts";
 import { messageOf } from "../src/base/errors.ts";
 import { lastLines } from "../src/lab/process.ts";
+import { CI_SUITES, OTHER_SUITES, type PoolName, type Suite } from "./runs/table.ts";
 import { isForbiddenSkip, skipReasonOf } from "./support/allowed-skips.ts";
 import { type FailureReport, failureReport, shortened } from "./support/failure-report.ts";
 import { killRunOf } from "./support/overdue.ts";
@@ -25,52 +26,11 @@ import {
 } from "./support/run-summary.ts";
 import { scratchInMemory } from "./support/scratch.ts";
 
-/**
- * The suites of a pool run together with their files mixed. Both pools run at the same time, because tests with
- * hosts mostly wait.
- */
-type PoolName = "processes" | "hosts";
-
-interface Suite {
-  readonly pattern: string;
-  readonly pool: PoolName;
-  /** A file that runs longer is cancelled and fails. */
-  readonly timeoutMs: number;
-  /** Whether the files of one module run in one process. Starting a process is half of their cost. */
-  readonly byModule?: true;
-}
-
 /** A larger young generation saves garbage collections, and takes memory. */
 const HEAP = "--max-semi-space-size=64";
 
-/** The pool "processes" gets a fifth of a core beside the hosts, so its files have longer limits. */
-const SUITES: Readonly<Record<string, Suite>> = {
-  unit: {
-    pattern: "{src,bench,scripts}/**/!(*.root).test.ts",
-    pool: "processes",
-    timeoutMs: 1_800_000,
-    byModule: true,
-  },
-  /** A short simulation of whole clusters. `npm test` runs it with the units. */
-  seeds: { pattern: "test/sim/**/seeds.test.ts", pool: "processes", timeoutMs: 1_800_000 },
-  /** Units that need root, for example to mount something. */
-  root: {
-    pattern: "{src,bench,scripts}/**/*.root.test.ts",
-    pool: "processes",
-    timeoutMs: 1_800_000,
-  },
-  /** Simulations with many seeds. `make sim` and `make sim-gossip` run more. */
-  sim: { pattern: "test/sim/**/!(seeds).test.ts", pool: "processes", timeoutMs: 1_800_000 },
-  netns: { pattern: "test/netns/*.test.ts", pool: "hosts", timeoutMs: 600_000 },
-  /** The functions that most users need. */
-  e2e: { pattern: "test/e2e/*.test.ts", pool: "hosts", timeoutMs: 600_000 },
-  /** Functions that some users need, and their surroundings. */
-  extended: { pattern: "test/*/extended/*.test.ts", pool: "hosts", timeoutMs: 600_000 },
-  compat: { pattern: "test/compat/**/*.test.ts", pool: "hosts", timeoutMs: 600_000 },
-  /** Tests that take minutes. `make test-slow` runs them. */
-  slow: { pattern: "test/*/slow/*.test.ts", pool: "hosts", timeoutMs: 1_200_000 },
-};
-const DEFAULT_SUITES = Object.keys(SUITES).filter((suite) => suite !== "slow");
+const SUITES: Readonly<Record<string, Suite>> = { ...CI_SUITES, ...OTHER_SUITES };
+const DEFAULT_SUITES = Object.keys(CI_SUITES).filter((suite) => suite !== "slow");
 
 /**
  * Files at a time. Tests with hosts often wait, so there are more of them than processors. When one pool is finished,
@@ -206,7 +166,7 @@ print(
   summaryOf({
     results,
     durationsMs: new Map(durations),
-    leftOut: Object.keys(SUITES).filter((suite) => !wantedSuites.includes(suite)),
+    leftOut: Object.keys(CI_SUITES).filter((suite) => !wantedSuites.includes(suite)),
     tookMs: performance.now() - startedAt,
     busy: busyShare(),
   }),

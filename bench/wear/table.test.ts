@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { renderWear } from "./table.ts";
+import { growingGauges, renderWear } from "./table.ts";
 
 test("a gauge grows if its last third is above its second, whatever the first was", () => {
   const rounds = [1, 2, 3].map((round) => [
@@ -10,6 +10,7 @@ test("a gauge grows if its last third is above its second, whatever the first wa
   const table = renderWear({ starts: 15, rounds });
   assert.match(table, /leak +501 +502 +503 +YES/);
   assert.match(table, /cache +1 KiB +2 KiB +2 KiB +no/);
+  assert.deepEqual(growingGauges({ starts: 15, rounds }), ["leak"]);
 });
 
 test("a count that varies grows only beyond its earlier readings", () => {

@@ -11,14 +11,23 @@ const LIMITS: Readonly<Record<Gauge["unit"], (second: readonly number[]) => numb
   count: (second) => Math.max(...second),
 };
 
+const GROWS = "YES";
+
 export function renderWear({ starts, rounds }: WearReport): string {
   const columns = [
     { title: "gauge", align: "left" as const },
     ...["first third", "second", "last", "grows"].map((title) => ({ title })),
   ];
-  const rows = [...Map.groupBy(rounds.flat(), ({ name }) => name).values()].map(rowOf);
   const title = `Wear: ${starts} starts of tasks on the manager n1 and the worker n2; medians`;
-  return [title, "", renderTable(columns, rows)].join("\n");
+  return [title, "", renderTable(columns, rowsOf(rounds))].join("\n");
+}
+
+export function growingGauges({ rounds }: WearReport): readonly string[] {
+  return rowsOf(rounds).flatMap((row) => (row.at(-1) === GROWS ? row.slice(0, 1) : []));
+}
+
+function rowsOf(rounds: WearReport["rounds"]): readonly (readonly string[])[] {
+  return [...Map.groupBy(rounds.flat(), ({ name }) => name).values()].map(rowOf);
 }
 
 function rowOf(readings: readonly Gauge[]): readonly string[] {
@@ -29,5 +38,5 @@ function rowOf(readings: readonly Gauge[]): readonly string[] {
   const shown = (value: number) =>
     unit === "bytes" ? `${Math.round(value / 1_024)} KiB` : `${value}`;
   const grows = median(third(2)) > LIMITS[unit](third(1));
-  return [name, ...[0, 1, 2].map((index) => shown(median(third(index)))), grows ? "YES" : "no"];
+  return [name, ...[0, 1, 2].map((index) => shown(median(third(index)))), grows ? GROWS : "no"];
 }

@@ -1,4 +1,4 @@
-/** A part of 'make chaos': hosts get other addresses. Each test continues where the one before ended. */
+/** A part of `make search`: hosts get other addresses. Each test continues where the one before ended. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { after, before, describe, type TestContext, test } from "node:test";

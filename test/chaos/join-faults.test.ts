@@ -1,5 +1,5 @@
 /**
- * A part of 'make chaos': a second manager joins and leaves again, and one program is killed at one step. The first
+ * A part of `make search`: a second manager joins and leaves again, and one program is killed at one step. The first
  * manager's store moves from SQLite to etcd and back meanwhile.
  */
 import assert from "node:assert/strict";

@@ -1,4 +1,4 @@
-/** A part of 'make chaos': a cluster with 500 MB of configs grows to three managers, is locked, and shrinks again. */
+/** A part of `make search`: a cluster with 500 MB of configs grows to three managers, is locked, and shrinks again. */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";

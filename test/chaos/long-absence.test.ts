@@ -1,4 +1,4 @@
-/** A part of 'make chaos': it writes more than etcd keeps for a member that is away. */
+/** A part of `make search`: it writes more than etcd keeps for a member that is away. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { until } from "../../src/lab/until.ts";

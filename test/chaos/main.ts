@@ -1,6 +1,6 @@
 /**
- * `make chaos`: managers under writes, with clocks that differ, while faults are drawn from a seed. Five managers have two
- * faults at a time. `CHAOS='--minutes 10 --seed 7 --managers 5'`.
+ * Managers under writes, with clocks that differ, while faults are drawn from a seed. Five managers have two
+ * faults at a time. `make search` runs this, or `node test/chaos/main.ts --minutes 10 --seed 7 --managers 5`.
  */
 import assert from "node:assert/strict";
 import { parseArgs } from "node:util";
@@ -22,6 +22,7 @@ const SKEWED_CLOCK = new URL("../support/skewed-clock.ts", import.meta.url).path
 const { values } = parseArgs({
   options: {
     minutes: { type: "string", default: "5" },
+    rounds: { type: "string", default: "Infinity" },
     managers: { type: "string", default: "3" },
     seed: { type: "string", default: String(Date.now() % 100_000) },
     /** Only faults with this text in their name. */
@@ -50,7 +51,7 @@ const token = (await first.dockerOk(["swarm", "join-token", "-q", "manager"])).t
 for (const host of others) await host.dockerOk(["swarm", "join", "--token", token, first.ip]);
 
 const rounds = new Rounds(lab.hosts);
-for (let round = 1; performance.now() < endsAt; round++) {
+for (let round = 1; round <= Number(values.rounds) && performance.now() < endsAt; round++) {
   const fault = drawn(faults);
   const host = drawn(lab.hosts);
   const second = secondFault(fault, host);

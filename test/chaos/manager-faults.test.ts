@@ -1,4 +1,4 @@
-/** A part of 'make chaos': faults that are always tried. Each test begins and ends with three managers. */
+/** A part of `make search`: faults that are always tried. Each test begins and ends with three managers. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import type { Host } from "../../src/lab/host.ts";

@@ -196,7 +196,7 @@ describe("several managers", { skip: (await labUnavailable()) ?? false }, () => 
   }
 });
 
-/** 'make chaos' runs all of them. */
+/** `make search` runs all of them. */
 const QUICK_FAULTS = ["etcd is killed", "no packet comes from the host"];
 const SECRET = "the-password-of-the-database";
 const WORKER_KEY = "certificates/swarm-node.key";

@@ -78,15 +78,16 @@ run_on() {
   grep -q "All is done: 0 failed" output.txt
 }
 
-# These files test other programs, which work alike on all kernels.
-others='/(acme-issuer|compiled-programs|gossip-serf|nginx|proxy-releases)\.test'
-# Tests of the kernel's own SCTP come after those with raw sockets, which work differently with its module.
-files="${*:-$(cd "$root" && printf '%s\n' test/{netns,netns/slow,netns/extended,kernel}/*.test.ts | grep -vE "$others")}"
+# Prints a list of test/runs/table.ts.
+listed() { (cd "$root" && node_modules/.bin/node -p "require('./test/runs/table.ts').$1.join(' ')"); }
+
+files=${*:-$(listed KERNEL_FILES)}
+kernels=${KERNELS:-$(listed KERNELS)}
 # The guest has no network, so the other versions of nft must be in the cache.
 oldest_tools=$("$root/scripts/oldest-tools.sh")
 (cd "$root" && node_modules/.bin/node -e 'await (await import("./src/lab/releases.ts")).rootOf("trixie")')
 failed=""
-for release in ${KERNELS:-bullseye bookworm trixie}; do
+for release in $kernels; do
   package=$(cd "$work" && kernel_of "$release")
   # Two kernels can run at the same time.
   mkdir -p "$work/$release"

@@ -2,8 +2,8 @@
 
 /** Each key is the reason that a test gives. Its value says why the run can do without that test. */
 const ALLOWED: Readonly<Record<string, string>> = {
-  "this kernel has no WireGuard": "`make kernel` runs these tests",
-  "this kernel has no SCTP": "`make kernel` runs these tests",
+  "this kernel has no WireGuard": "`make release-check` runs these tests",
+  "this kernel has no SCTP": "`make release-check` runs these tests",
   "this kernel has WireGuard": "the test is about kernels without it",
   "this pebble has no renewal information": "Debian 12's is too old. http-issuer.test.ts covers it",
   "the host lacks a capability, so docker run --privileged fails too":

@@ -7,14 +7,15 @@ import { childrenOf } from "../../src/lab/process.ts";
 
 /** Kills the child process that runs this file, with all its descendants. */
 export function killRunOf(file: string): void {
-  for (const pid of childrenOf(process.pid)
-    .filter((pid) => runs(pid, file))
-    .flatMap(familyOf)) {
-    try {
-      process.kill(pid, "SIGKILL");
-    } catch {
-      // It has ended.
-    }
+  const children = childrenOf(process.pid).filter((pid) => runs(pid, file));
+  for (const pid of children.flatMap(familyOf)) signalProcess(pid, "SIGKILL");
+}
+
+export function signalProcess(pid: number, signal: NodeJS.Signals): void {
+  try {
+    process.kill(pid, signal);
+  } catch {
+    // It has ended.
   }
 }
 
@@ -27,6 +28,6 @@ function runs(pid: number, file: string): boolean {
   }
 }
 
-function familyOf(pid: number): readonly number[] {
+export function familyOf(pid: number): readonly number[] {
   return [pid, ...childrenOf(pid).flatMap(familyOf)];
 }

@@ -59,7 +59,7 @@ export function summaryOf({ results, durationsMs, leftOut, tookMs, busy }: RunIn
   const rows = results.map(({ suite, tests, passed, failed, cancelled, skipped, durationMs }) => {
     const cells = [tests, passed, failed + cancelled, skipped].map((n) => String(n).padStart(8));
     const seconds = (durationMs / 1_000).toFixed(1).padStart(9);
-    return `${suite.padEnd(8)}${cells.join("")}${seconds} s${tests === 0 ? "  (no tests)" : ""}`;
+    return `${suite.padEnd(9)}${cells.join("")}${seconds} s${tests === 0 ? "  (no tests)" : ""}`;
   });
   const skips = results.flatMap(({ suite, skips: reasons }) =>
     [...reasons].map(([reason, count]) => `skipped ${count} of ${suite}: ${reason}`),
@@ -69,7 +69,7 @@ export function summaryOf({ results, durationsMs, leftOut, tookMs, busy }: RunIn
     .slice(0, SLOWEST_SHOWN)
     .map(([file, ms]) => `${(ms / 1_000).toFixed(0).padStart(5)} s  ${file}`);
   const lines = [
-    `${"suite".padEnd(8)}   tests    pass    fail skipped     time`,
+    `${"suite".padEnd(9)}   tests    pass    fail skipped     time`,
     ...rows,
     ...skips,
     ...(leftOut.length === 0 ? [] : [`not asked for: ${leftOut.join(", ")}`]),

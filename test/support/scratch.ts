@@ -1,6 +1,7 @@
 /** A directory in memory for the temporary files of tests. Unit tests make and remove thousands, which is slow on a disk. */
 import { accessSync, constants, mkdtempSync, rmSync, statfsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { cleanUpAtExit } from "../../src/lab/exit.ts";
 
 const MEMORY = "/dev/shm";
 /** A container's /dev/shm has 64 MB by default, and some tests write more. */
@@ -12,7 +13,7 @@ export function scratchInMemory(): string | undefined {
     const { bavail, bsize } = statfsSync(MEMORY);
     if (bavail * bsize < ROOM_BYTES) return undefined;
     const directory = mkdtempSync(join(MEMORY, "weft-"));
-    process.on("exit", () => rmSync(directory, { recursive: true, force: true }));
+    cleanUpAtExit(() => rmSync(directory, { recursive: true, force: true }));
     // Some tests run scripts that they have written, which the mount option noexec forbids.
     const script = join(directory, "script");
     writeFileSync(script, "", { mode: 0o700 });

@@ -1,4 +1,4 @@
-/** A Docker Swarm of two hosts moves to Weft, which begins on a third one. `make migration` tests what takes longer. */
+/** A Docker Swarm of two hosts moves to Weft, which begins on a third one. `make release-check` tests what takes longer. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { join } from "node:path";

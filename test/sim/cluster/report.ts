@@ -1,4 +1,5 @@
 /** The text for a failed run. */
+import { replayLine } from "../../runs/replay-line.ts";
 import { Violation } from "./checks/check.ts";
 import type { Outcome } from "./run.ts";
 import { entryText } from "./world/history.ts";
@@ -9,8 +10,8 @@ const OTHERS_SHOWN = 15;
 const LINE_LENGTH_MAX = 200;
 
 export function replayText({ seed, size, keepsRoles }: Outcome): string {
-  const sized = size === undefined ? "" : ` SIZE=${size.nodes}/${size.managers}`;
-  return `replay it with: make sim SEED=${seed}${sized}${keepsRoles ? " KEEP_ROLES=1" : ""}`;
+  const sized = size === undefined ? [] : [`--size=${size.nodes}/${size.managers}`];
+  return replayLine(["seeds", seed, ...sized, ...(keepsRoles ? ["--keep-roles"] : [])]);
 }
 
 /** The cause, and a short history. */

@@ -56,7 +56,7 @@ test("a broken promise ends the run, with its seed and the last steps", async ()
   const [cause = "", ...history] = failureText(outcome).split("\n");
   assert.match(cause, /^seed 7 fails at .* a client of web1 at n1:8080 is refused/);
   assert.ok(history.some((line) => line.includes("docker service create")));
-  assert.equal(replayText(outcome), "replay it with: make sim SEED=7 SIZE=1/1");
+  assert.equal(replayText(outcome), "make search REPLAY='seeds 7 --size=1/1'");
 });
 
 test("finished runs leave the memory, so that a search can last a night", async () => {

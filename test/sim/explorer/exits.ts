@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { messageOf } from "../../../src/base/errors.ts";
 import { diagnoser } from "../../../src/manager/causes/diagnosis.ts";
+import { replayLine } from "../../runs/replay-line.ts";
 import {
   type Exit,
   exitsIn,
@@ -87,6 +88,10 @@ const TABLE = {
 } satisfies Record<string, Event>;
 
 export type Sequence = readonly (keyof typeof TABLE)[];
+
+export const EXIT_EVENTS = Object.keys(TABLE) as Sequence;
+/** Stands for these sequences where a command takes the name of a shape. */
+export const EXITS = "exits";
 
 /** Resolves with the exits that the sequence ends with. Throws its fault. */
 async function play(sequence: Sequence, taken?: number): Promise<readonly Exit[] | undefined> {
@@ -176,10 +181,12 @@ export async function exploreExits(beginning: Sequence, length: number): Promise
       for (const at of exits.keys()) await play(sequence, at);
       result.taken += exits.length;
     } catch (error) {
-      return void result.failures.push(`${sequence.join(" ")}: ${messageOf(error)}`);
+      return void result.failures.push(
+        replayLine(["triples", EXITS, ...sequence], messageOf(error)),
+      );
     }
     if (left === 0) return;
-    for (const name of Object.keys(TABLE) as Sequence) await visit([...sequence, name], left - 1);
+    for (const name of EXIT_EVENTS) await visit([...sequence, name], left - 1);
   };
   await visit(beginning, length);
   return result;

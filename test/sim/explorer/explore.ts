@@ -1,5 +1,6 @@
 /** Plays all sequences of events up to a length on one shape of service. */
 import assert from "node:assert/strict";
+import { replayLine } from "../../runs/replay-line.ts";
 import { isBad } from "./hosts.ts";
 import { play, type Sequence } from "./play.ts";
 import { SHAPES } from "./shapes.ts";
@@ -22,7 +23,12 @@ export interface Exploration {
   readonly failures: string[];
 }
 
-export async function explore(name: string, length: number): Promise<Exploration> {
+/** With `beginning`, plays only the sequences that begin so. */
+export async function explore(
+  name: string,
+  length: number,
+  beginning?: Sequence,
+): Promise<Exploration> {
   const shape = SHAPES[name] ?? assert.fail(`unknown shape ${name}`);
   const result: Exploration = { played: 0, failures: [] };
   const visit = async (sequence: Sequence, left: number): Promise<void> => {
@@ -30,15 +36,16 @@ export async function explore(name: string, length: number): Promise<Exploration
     if (faults === undefined) return;
     result.played += 1;
     if (faults.length > 0) {
-      result.failures.push(
-        `make sim REPLAY='${name} ${sequence.join(" ")}'  # ${faults.join("; ")}`,
-      );
+      result.failures.push(replayLine(["triples", name, ...sequence], faults.join("; ")));
       return;
     }
-    if (left === 0) return;
+    if (left <= 0) return;
     for (const pause of pausesAfter(sequence, length))
       for (const event of shape.events) await visit([...sequence, ...pause, event], left - 1);
   };
-  for (const event of shape.events) await visit([event], length - 1);
+  for (const sequence of beginning === undefined
+    ? shape.events.map((event) => [event])
+    : [beginning])
+    await visit(sequence, length - sequence.filter((step) => typeof step !== "number").length);
   return result;
 }

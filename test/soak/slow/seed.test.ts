@@ -1,4 +1,4 @@
-/** A short soak with a fixed seed. `make soak` runs the other operations. */
+/** A short soak with a fixed seed. `make search` runs the other operations. */
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { test } from "node:test";
