@@ -1,7 +1,7 @@
 #!/bin/bash
 # run.sh [FILE…]: runs tests on the kernels of Debian 11, 12 and 13. KERNELS=trixie names one.
 # Debian 11's kernel comes with its own nftables, iproute2 and conntrack. They are older than those of all supported hosts.
-# QEMU emulates the processor. A test takes ten times as long there, and tests of small costs fail.
+# QEMU uses KVM if it can, and otherwise emulates the processor. A test then takes ten times as long, and tests of small costs fail.
 # The guest sees this machine's files and cannot change them.
 # With COUNTING=1, a nanosecond in the guest is one instruction of its only processor, and idle time is skipped. So a
 # program's cost there does not depend on this machine's load.
@@ -61,7 +61,10 @@ run_on() {
   # These settings make the emulator faster. An old processor avoids byte-wise copies. The kernel isolates no page tables
   # and clears no new buffers. Programs keep their addresses, so the emulator translates them only once.
   local processor=(-cpu Westmere) options="mitigations=off init_on_alloc=0 norandmaps no_timer_check tsc=reliable"
+  # QEMU takes the first accelerator that starts. Only the emulator can count instructions.
+  local kvm=(-accel kvm)
   if [ -n "${COUNTING:-}" ]; then
+    kvm=()
     processor=(-cpu "Haswell-noTSX,-pcid,-x2apic,-tsc-deadline,-invpcid" -icount "shift=0,sleep=off" -rtc clock=vm)
     options=""
   fi
@@ -69,7 +72,7 @@ run_on() {
   echo "$files" >files.txt
   "$root/node_modules/.bin/node" "$here/bundle.ts" bundles
   echo "Starting $package"
-  qemu-system-x86_64 -machine q35 -accel tcg,thread=single,tb-size=1024 -smp 1 "${processor[@]}" -m 6G \
+  qemu-system-x86_64 -machine q35 "${kvm[@]}" -accel tcg,thread=single,tb-size=1024 -smp 1 "${processor[@]}" -m 6G \
     -no-reboot -display none -serial stdio -monitor none \
     -kernel "$work/$package"/boot/vmlinuz-* -initrd initrd.gz \
     -append "console=ttyS0 quiet panic=-1 $options weft.root=$root weft.modules=$work/$package weft.tools=$tools weft.work=$PWD weft.counting=${COUNTING:-}" \

@@ -14,7 +14,9 @@ import { type Disk, makeDisk } from "./disk.ts";
 const FIRST_ADDRESS = 100;
 /** With several emulated processors, V8's threads crash Node.js. */
 const HARDWARE = [
-  ...["-nodefaults", "-machine", "q35", "-accel", "tcg", "-smp", "1", "-m", "2G"],
+  ...["-nodefaults", "-machine", "q35", "-smp", "1", "-m", "2G"],
+  // QEMU takes the first accelerator that starts.
+  ...["-accel", "kvm", "-accel", "tcg"],
   ...["-cpu", "Westmere", "-device", "virtio-rng-pci", "-display", "none", "-serial", "stdio"],
 ];
 const KERNEL_OPTIONS = [
