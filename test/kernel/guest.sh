@@ -35,8 +35,10 @@ echo "The kernel is up: Linux $(uname -r), $(nft --version), $(ip -V)"
 # CI may skip these tests only because they run here.
 forbidden_skips='# this kernel has no (WireGuard|SCTP)$'
 failed=0
+export WEFT_LAB_LOGS=/tmp/logs
 for file in $(cat "$work/files.txt"); do
   SECONDS=0
+  rm -rf "$WEFT_LAB_LOGS"
   if [[ $file != *.test.ts ]]; then
     node --disable-warning=ExperimentalWarning "$file" || failed=$((failed + 1))
   elif timeout 3400 node --max-semi-space-size=64 --test-reporter=spec --test-force-exit "$file" 2>&1 |
@@ -46,6 +48,8 @@ for file in $(cat "$work/files.txt"); do
   else
     failed=$((failed + 1))
     echo "FAILED  $file, $SECONDS s"
+    echo "The guest's load is $(cut -d ' ' -f 1 /proc/loadavg)"
+    tail -v -n 40 "$WEFT_LAB_LOGS"/*.daemon.log 2>/dev/null
     sed -n '/failing tests:/,$p' /tmp/output | grep -vE '^$|^test at |^✖ .*[^)]$|did not finish before its parent' | head -n 300
   fi
 done

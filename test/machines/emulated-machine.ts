@@ -3,12 +3,13 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { imageArchive } from "../../src/lab/images.ts";
+import { keepLog } from "../../src/lab/kept-logs.ts";
 import type { Lab } from "../../src/lab/lab.ts";
 import { LAN_PREFIX_IPV4, type Lan, lanAddress, portOf, type Tap } from "../../src/lab/lan.ts";
 import { TIED } from "../../src/lab/namespaces.ts";
 import { type RunOptions, type RunResult, run, runOk, Service } from "../../src/lab/process.ts";
 import { captured } from "../kernel/members.ts";
-import { System } from "../release/system.ts";
+import { FOLLOW_JOURNAL, System } from "../release/system.ts";
 import { type Disk, makeDisk } from "./disk.ts";
 
 const FIRST_ADDRESS = 100;
@@ -39,6 +40,7 @@ interface Parts {
   readonly keyFile: string;
   /** Receives the serial console. */
   readonly logFile: string;
+  readonly journalFile: string;
 }
 
 export class EmulatedMachine extends System {
@@ -58,12 +60,14 @@ export class EmulatedMachine extends System {
   ): Promise<EmulatedMachine> {
     const [name, address] = [`n${number}`, lanAddress(FIRST_ADDRESS + number - 1)];
     const [keyFile, logFile] = [join(runDir, `${name}.key`), join(runDir, `${name}.log`)];
+    const journalFile = join(runDir, `${name}.daemon.log`);
+    for (const file of [logFile, journalFile]) keepLog(file);
     await runOk(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", keyFile]);
     const authorizedKey = readFileSync(`${keyFile}.pub`, "utf8");
     const [ip, router] = [address.ipv4.replace(LAN_PREFIX_IPV4, prefix), `${prefix}.1`];
     const disk = await makeDisk(join(dataDir, `${name}.img`), { name, ip, router, authorizedKey });
     const tap = await lan.addTap(name, address);
-    return new EmulatedMachine(name, ip, { lan, tap, disk, keyFile, logFile });
+    return new EmulatedMachine(name, ip, { lan, tap, disk, keyFile, logFile, journalFile });
   }
 
   /** Resolves when all units have started. */
@@ -108,14 +112,19 @@ export class EmulatedMachine extends System {
   }
 
   run(argv: readonly string[], options: RunOptions = {}): Promise<RunResult> {
+    return run(this.#ssh(argv), options);
+  }
+
+  #ssh(argv: readonly string[]): readonly string[] {
     const { lan, keyFile } = this.#parts;
     // SSH passes one line to a shell.
     const line = argv.map((word) => `'${word.replaceAll("'", "'\\''")}'`).join(" ");
     const ssh = ["ssh", "-F", "none", "-i", keyFile, ...SSH_OPTIONS, `root@${this.ip}`, line];
-    return run(lan.enter(ssh), options);
+    return lan.enter([...TIED, ...ssh]);
   }
 
   async #started(): Promise<void> {
     await this.shows("systemctl is-system-running --wait || systemctl --failed", /^running$/);
+    await Service.start(this.#ssh(FOLLOW_JOURNAL), { logFile: this.#parts.journalFile });
   }
 }

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { existsSync, readdirSync, readFileSync, readlinkSync } from "node:fs";
 import type { Host } from "../../src/lab/host.ts";
-import { type RunOptions, type RunResult, run, type Service } from "../../src/lab/process.ts";
+import { type RunOptions, type RunResult, run, Service } from "../../src/lab/process.ts";
 import { until } from "../../src/lab/until.ts";
-import { System, succeeded } from "./system.ts";
+import { FOLLOW_JOURNAL, System, succeeded } from "./system.ts";
 
 const BOOT_MS = 120_000;
 const COMMAND_MS = 600_000;
@@ -70,6 +70,8 @@ export class BootedHost extends System {
       return ["running", "degraded"].includes(stdout.trim());
     };
     await until(isUp, { what: `the system of ${host.name} to be up`, timeoutMs: BOOT_MS });
+    const enter = ["nsenter", "-t", String(this.#init), "-r", "-m", "-p", "--"];
+    await Service.start([...enter, ...FOLLOW_JOURNAL], { logFile: host.logFile("daemon") });
   }
 
   /** The process ID of `weft daemon` or `weft keeper`, as seen from outside. */

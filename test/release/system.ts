@@ -7,6 +7,12 @@ import { until } from "../../src/lab/until.ts";
 
 const SHELL_MS = 120_000;
 
+/** Prints the log of Weft's units from this boot on, for the report of a failed test. */
+export const FOLLOW_JOURNAL = [
+  ...["journalctl", "--follow", "--boot", "--no-tail", "--output=cat"],
+  ...["--unit=weft", "--unit=weft-keeper"],
+];
+
 export abstract class System {
   readonly name: string;
   readonly ip: string;
