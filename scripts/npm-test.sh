@@ -1,6 +1,8 @@
 #!/bin/sh
 # `npm test`: the tests that need no root, and no package of the system.
 set -eu
+system=/usr/sbin:/usr/bin:/sbin:/bin
+PATH=$PATH:$system
 cd "$(dirname "$0")/.."
 if [ "$(uname -s)" != Linux ]; then
   echo "The tests need Linux, and a container is enough: see CONTRIBUTING.md. 'npm run lint' and 'npm run types' work here." >&2
@@ -8,8 +10,11 @@ if [ "$(uname -s)" != Linux ]; then
 fi
 # npm alone does not always link the pinned Node.js.
 scripts/setup.sh deps
+# The tests expect the system's own programs. A closed directory, as after `su`, would turn "not found" into "permission denied".
+open=$(echo "$PATH" | tr : '\n' | while read -r directory; do [ ! -x "$directory/." ] || printf ':%s' "${directory:-.}"; done)
+node=$(PATH=$PWD/node_modules/.bin:$PATH command -v node)
 status=0
-PATH=$PWD/node_modules/.bin:$PATH node test/run.ts unit seeds || status=$?
+PATH=$PWD/node_modules/.bin:$system$open "$node" test/run.ts unit seeds || status=$?
 cat <<'END'
 
 These were the unit tests and a short simulation. The tests with a real kernel and real Docker Engines need root:
