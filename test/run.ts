@@ -289,6 +289,8 @@ async function runFile(pool: Pool, file: string): Promise<void> {
     // Node's message for a process that has crashed is only "test failed".
     const crash = "exitCode" in error ? lastLines(stderr) : "";
     failedTests.push(`${name}: ${shortened(`${messageOf(error.cause ?? error)} ${crash}`)}`);
+    // The run may be cut off before the file's output is printed.
+    if (failedTests.length === 1) print(`✖ ${file}: ${name}\n`);
   });
   const forbiddenSkips: string[] = [];
   events.on("test:pass", ({ name, ...marks }) => {

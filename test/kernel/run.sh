@@ -77,7 +77,7 @@ run_on() {
     -kernel "$work/$package"/boot/vmlinuz-* -initrd initrd.gz \
     -append "console=ttyS0 quiet panic=-1 $options weft.root=$root weft.modules=$work/$package weft.tools=$tools weft.work=$PWD weft.counting=${COUNTING:-}" \
     -fsdev "local,id=files,path=/,security_model=none,readonly=on,multidevs=remap" \
-    -device virtio-9p-pci,fsdev=files,mount_tag=files </dev/null | tee output.txt | sed -un '/^| /d; /The kernel is up/,/All is done/p'
+    -device virtio-9p-pci,fsdev=files,mount_tag=files </dev/null | tee output.txt | sed -un 's/^| *✖/✖/; /^| /d; /The kernel is up/,/All is done/p'
   grep -q "All is done: 0 failed" output.txt
 }
 

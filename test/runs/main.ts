@@ -26,7 +26,7 @@ try {
   process.exitCode = 2;
 }
 
-async function main([action, ...words]: readonly string[]): Promise<boolean> {
+async function main([action = "", ...words]: readonly string[]): Promise<boolean> {
   const [first = "", ...rest] = words;
   switch (action) {
     case "release-check":

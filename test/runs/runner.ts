@@ -1,4 +1,4 @@
-/** What `make release-check` and `make search` have in common. */
+/** The shared parts of `make release-check` and `make search`. */
 import type { Clock } from "../../src/base/clock.ts";
 import { InvalidParameterError } from "../../src/base/errors.ts";
 import { lastLines } from "../../src/lab/process.ts";

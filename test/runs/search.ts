@@ -18,7 +18,7 @@ export interface Search extends Needs {
   readonly needsRoot?: true;
   /** Its weight when the time is shared. */
   readonly share: number;
-  /** A case begins only if `min` minutes are left. One that takes `max` minutes hangs, which is a finding. */
+  /** A case begins only if `min` minutes are left. After `max` minutes it counts as hung, which is a finding. */
   readonly minutes: { readonly min: number; readonly max: number };
   /** They run in random order. The function is called again when all have begun. */
   readonly cases: () => readonly Case[] | Promise<readonly Case[]>;

@@ -81,6 +81,7 @@ const KERNEL_FILES_OF_RELEASE = [
 
 const NODE = ["node", "--disable-warning=ExperimentalWarning"];
 const TEST = ["node", "test/run.ts"];
+const FAILED_TEST = /^✖ .*/m;
 const SEED_MAX = 1e9;
 
 const filesOf = ({ pattern }: Suite) => globSync(pattern).sort();
@@ -154,6 +155,7 @@ export const SEARCHES: readonly Search[] = [
     minutes: { min: 5, max: 45 },
     cases: () => filesOf(OTHER_SUITES.chaos).map((file) => [file]),
     argv: (files) => [...TEST, ...files],
+    fault: FAILED_TEST,
   },
   {
     name: "wear",
@@ -191,6 +193,7 @@ export const SEARCHES: readonly Search[] = [
       ...TEST,
       ...globSync("test/sim/*.test.ts"),
     ],
+    fault: FAILED_TEST,
   },
   {
     name: "kernel",
@@ -204,5 +207,6 @@ export const SEARCHES: readonly Search[] = [
         KERNELS.map((kernel) => [kernel, file]),
       ),
     argv: onKernel,
+    fault: FAILED_TEST,
   },
 ];

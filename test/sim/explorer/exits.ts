@@ -171,10 +171,11 @@ export interface ExitExploration {
   readonly failures: string[];
 }
 
-/** Tries all sequences that continue the beginning with up to `length` events. */
+/** Tries all sequences that continue the beginning with up to `length` events. With a beginning, the first failure is the end. */
 export async function exploreExits(beginning: Sequence, length: number): Promise<ExitExploration> {
   const result: ExitExploration = { taken: 0, failures: [] };
   const visit = async (sequence: Sequence, left: number): Promise<void> => {
+    if (beginning.length > 0 && result.failures.length > 0) return;
     try {
       const exits = await play(sequence);
       if (exits === undefined) return;

@@ -23,7 +23,7 @@ export interface Exploration {
   readonly failures: string[];
 }
 
-/** With `beginning`, plays only the sequences that begin so. */
+/** With `beginning`, plays only the sequences that begin so, up to the first failure. */
 export async function explore(
   name: string,
   length: number,
@@ -32,6 +32,7 @@ export async function explore(
   const shape = SHAPES[name] ?? assert.fail(`unknown shape ${name}`);
   const result: Exploration = { played: 0, failures: [] };
   const visit = async (sequence: Sequence, left: number): Promise<void> => {
+    if (beginning !== undefined && result.failures.length > 0) return;
     const faults = await play(shape, sequence);
     if (faults === undefined) return;
     result.played += 1;
