@@ -138,6 +138,14 @@ export const SEARCHES: readonly Search[] = [
     fault: /^ +FAULT .*/m,
   },
   {
+    name: "wear",
+    ...WITH_HOSTS,
+    share: 1,
+    minutes: { min: 65, max: 180 },
+    cases: () => [[]],
+    argv: (options) => [...NODE, "bench/wear/main.ts", ...options],
+  },
+  {
     name: "chaos/random",
     ...WITH_HOSTS,
     share: 1,
@@ -156,14 +164,6 @@ export const SEARCHES: readonly Search[] = [
     cases: () => filesOf(OTHER_SUITES.chaos).map((file) => [file]),
     argv: (files) => [...TEST, ...files],
     fault: FAILED_TEST,
-  },
-  {
-    name: "wear",
-    ...WITH_HOSTS,
-    share: 1,
-    minutes: { min: 65, max: 180 },
-    cases: () => [[]],
-    argv: (options) => [...NODE, "bench/wear/main.ts", ...options],
   },
   {
     name: "seeds",
