@@ -67,6 +67,7 @@ const LONGEST_FIRST = [
   "test/netns/slow/floating-flows.test.ts",
   "test/soak/slow/seed.test.ts",
   ...[
+    "manual",
     "floating",
     "patch-day",
     "images",
@@ -77,8 +78,6 @@ const LONGEST_FIRST = [
     "findings",
     "certificates",
     "ui",
-    "guides",
-    "tutorial",
     "volume-move",
     "task-choice",
     "gossip",

@@ -98,9 +98,9 @@ describe("load balancers", { skip }, () => {
 
   test("straight to the tasks: HAProxy follows them by name, without a reload", async (t) => {
     await guide.run("Straight to the tasks");
-    await swarm.converged("shop");
-    const printed = await swarm.manager.execOk(["cat", `${guide.directory}/shop.cfg`]);
-    const process = await haproxy("shop", printed);
+    await swarm.converged("direct");
+    const printed = await swarm.manager.execOk(["cat", `${guide.directory}/direct.cfg`]);
+    const process = await haproxy("direct", printed);
 
     /** The servers of HAProxy, and the tasks' addresses. */
     const servers = async () => {
@@ -108,7 +108,7 @@ describe("load balancers", { skip }, () => {
       return found.filter(({ state }) => state === "UP").map(({ address }) => address);
     };
     const served = async () =>
-      (await swarm.running("shop")).map(
+      (await swarm.running("direct")).map(
         ({ host, json }) => `${host.ip}:${json.Status.PortStatus?.Ports?.[0]?.PublishedPort}`,
       );
     const followed = async (count: number) => {
@@ -124,20 +124,20 @@ describe("load balancers", { skip }, () => {
     };
     await followed(2);
     const counts = await unharmed([client], [`http://${balancer.ip}/`], async () => {
-      const [first] = await swarm.running("shop");
+      const [first] = await swarm.running("direct");
       assert.ok(first);
       await swarm.docker("node", "update", "--availability", "drain", first.host.name);
-      await scale("shop=3");
-      await emptied(first.host, "shop");
+      await scale("direct=3");
+      await emptied(first.host, "direct");
       await followed(3);
       await swarm.docker("node", "update", "--availability", "active", first.host.name);
-      await scale("shop=1");
+      await scale("direct=1");
       await followed(1);
     });
     t.diagnostic(`${counts.map(({ sent }) => sent).join(" + ")} requests`);
 
     const options = ["@127.0.0.1", "-p", String(NAMES_PORT), "+short", "SRV"];
-    const named = () => swarm.host(2).execOk(["dig", ...options, "_80._tcp.shop.weft"]);
+    const named = () => swarm.host(2).execOk(["dig", ...options, "_80._tcp.direct.weft"]);
     const before = await named();
     assert.match(before, /^0 1 \d+ \d\.nodes\.weft\.\n$/);
     // A node continues to answer names without its daemon.

@@ -41,7 +41,10 @@ describe("start order and schedules", { skip: (await labUnavailable()) ?? false 
   }
 
   it("starts and updates a stack in its order", async () => {
-    const file = exampleFile(PAGE, "order.yaml");
+    const file = exampleFile(PAGE, "order.yaml").replace(
+      /restart_policy: .*/,
+      "mode: replicated-job",
+    );
     await deploy("shop", file);
     await deploy("shop", file.replaceAll(":-1}", ":-2}"));
     const [db = Number.NaN] = await timesOf("shop_db", "StartedAt");

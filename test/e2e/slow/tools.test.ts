@@ -1,6 +1,6 @@
 /** Swarm's tools on one cluster, as docs/guides/tools.md lists them, and the ways to give them less than root. */
 import assert from "node:assert/strict";
-import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { API_SOCKET, DISCOVERY_SOCKET } from "../../../src/base/net/engine-socket.ts";
@@ -12,16 +12,13 @@ import type { Machine } from "../../../src/lab/machine.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
 import { TRAEFIK } from "../../soak/stacks/places.ts";
+import { prepareCIKey, SSHD } from "../../support/manual/ci-key.ts";
 import { Guide } from "../../support/manual/guide.ts";
 import { Swarm, weft } from "../../support/swarm.ts";
 import { ANSIBLE, TOFU, tofuSettings } from "../../support/tools.ts";
 
 const FILES = join(REPOSITORY, "test/e2e/tools");
-const [SSHD, PROMETHEUS] = ["/usr/sbin/sshd", "/usr/bin/prometheus"];
-/** Copies the compiled command for the user ci, who may be unable to read the repository. */
-const INSTALL = `cd "$1"; mkdir /opt/weft-for-ci
-cp -r --parents bin dist/cli package.json node_modules/koffi node_modules/@koromix node_modules/node-linux-*/bin/node /opt/weft-for-ci
-chmod -R a+rX /opt/weft-for-ci`;
+const PROMETHEUS = "/usr/bin/prometheus";
 const ENV = { DOCKER_HOST: `unix://${API_SOCKET}`, HOME: "/run", LC_ALL: "C.UTF-8" };
 
 const missing = [TRAEFIK, COMPOSE, TOFU, SSHD, ANSIBLE, PROMETHEUS].find(
@@ -51,7 +48,6 @@ describe("Swarm's tools", { skip: skip ?? false }, () => {
       "--update-failure-action=rollback",
       "nginx",
     );
-    await startSSH(n1, swarm.client());
   });
   after(() => swarm?.[Symbol.asyncDispose]());
 
@@ -76,7 +72,7 @@ describe("Swarm's tools", { skip: skip ?? false }, () => {
     await n2.startUnit();
     await swarm.docker("service", "update", "--detach", "--hostname=next", "edge_site");
     const page = () =>
-      n1.execOk(["curl", "-s", "-m5", "-H", "Host: example.com", "http://127.0.0.1/"]);
+      n1.execOk(["curl", "-s", "-m5", "-H", "Host: example.com", "http://127.0.0.1:8000/"]);
     await until(async () => (await page()).startsWith("task next"), { what: "the next task" });
   });
 
@@ -123,10 +119,8 @@ describe("Swarm's tools", { skip: skip ?? false }, () => {
     swarm.client().exec(["ssh", "-i", "/run/manual/updates/ci", "ci@n1", ...words], { stdin });
 
   it("the key for CI sets an image, and the log has its login", async () => {
-    for (const host of swarm.hosts) await host.engineOk(["tag", "nginx", "example/web:1.4"]);
     const guide = new Guide("guides/updates.md#deploy-from-ci", swarm.lab);
-    await guide.run("Make a key");
-    guide.write("ci.pub", readFileSync(swarm.client().path(`${guide.directory}/ci.pub`), "utf8"));
+    await prepareCIKey(guide, swarm.lab);
     await guide.finish();
     assert.match(n1.daemonLog(), /login=ci .* object="service web" fields=.*containerSpec\.image/);
     assert.equal((await ssh(["deploy missing"])).code, 1);
@@ -238,22 +232,6 @@ describe("Swarm's tools", { skip: skip ?? false }, () => {
     await reachesWeb();
   });
 });
-
-/** Starts sshd with Debian's settings. The client knows the host by its name. */
-async function startSSH(host: Host, client: Machine): Promise<void> {
-  const key = await host.execOk([
-    "sh",
-    "-ec",
-    "mkdir -p /run/sshd; ssh-keygen -q -t ed25519 -N '' -f /run/host; cat /run/host.pub",
-  ]);
-  await host.execOk(["sh", "-ec", INSTALL, "sh", REPOSITORY]);
-  const path = "SetEnv PATH=/opt/weft-for-ci/bin:/usr/local/bin:/usr/bin:/bin";
-  const sshd = await host.spawn([SSHD, "-D", "-e", "-h", "/run/host", "-o", path]);
-  writeFileSync(client.path("/run/known"), `${host.ip} ${key}`);
-  const stdin = `Host ${host.name}\nHostName ${host.ip}\nUserKnownHostsFile /run/known\nBatchMode yes\nIdentitiesOnly yes\n`;
-  await client.execOk(["tee", "/etc/ssh/ssh_config"], { stdin });
-  await until(() => sshd.output().includes("listening"), { what: "sshd" });
-}
 
 /** The API's answer through a forwarded socket. Empty if sshd refuses that. */
 async function pingThroughSSH(client: Machine, key: string): Promise<string> {

@@ -1,4 +1,4 @@
-/** Follows docs/guides/tools.md#move-from-traefik with a real Traefik, under requests. */
+/** Follows docs/start/from-traefik.md with a real Traefik, under requests. */
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { until } from "../../../src/lab/until.ts";
@@ -88,7 +88,7 @@ export async function moveFromTraefik(swarm: Swarm): Promise<void> {
   ];
   assert.equal((await weft(swarm.manager, "acme", "enable", ...account)).code, 0);
   await served("-k");
-  const guide = new Guide("guides/tools.md#move-from-traefik", swarm.lab, { replace: IN_THE_LAB });
+  const guide = new Guide("start/from-traefik.md", swarm.lab, { replace: IN_THE_LAB });
   await withoutLoss("new", () => guide.run("Prepare Traefik"));
   addresses = swarm.hosts.map(({ ip }) => ip);
   await served("-k");
@@ -105,7 +105,7 @@ export async function moveFromTraefik(swarm: Swarm): Promise<void> {
 
 /** The page's stack in host mode and without its new lines, and a service behind it. */
 async function deployEarlierState(swarm: Swarm): Promise<void> {
-  let stack = exampleFile("guides/tools.md#move-from-traefik", "edge.yml");
+  let stack = exampleFile("start/from-traefik.md", "edge.yml");
   for (const [text, own] of Object.entries(IN_THE_LAB)) stack = stack.replace(text, own);
   const stdin = stack
     .replaceAll(/^.* # new\n/gm, "")

@@ -12,8 +12,6 @@ import { Lab } from "../../../src/lab/lab.ts";
 import { Service } from "../../../src/lab/process.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
-import { unharmed } from "../../support/load.ts";
-import { Guide } from "../../support/manual/guide.ts";
 import { Swarm } from "../../support/swarm.ts";
 
 const CHROMIUM = "/usr/bin/chromium";
@@ -182,27 +180,11 @@ describe("the live page", { skip }, () => {
       await page.getByLabel("Node n2").locator("dl div", { hasText: fact }).waitFor();
   });
 
-  test("a service grows under load as in the guide, loses no request, and shows the decision", async (t) => {
-    // A few requests a second exceed this target on any machine.
-    const guide = new Guide("guides/scaling.md", swarm.lab, { replace: { "0.5": "0.00005" } });
-    await guide.run("Follow the load");
-    await swarm.forwarding("site_web");
-    await swarm.answering(8088);
-    const urls = swarm.hosts.map(({ ip }) => `http://${ip}:8088/`);
-    const counts = await unharmed(
-      [swarm.client()],
-      urls,
-      async () => {
-        await guide.run("Keep a number that you set");
-        await guide.finish();
-        await guide.run("Follow the load");
-        assert.equal((await swarm.forwarding("site_web")).length, 4);
-      },
-      { pauseMs: 125 },
-    );
-    t.diagnostic(`${counts.map(({ sent }) => sent).join(" and ")} requests`);
-    await row("site_web").click();
-    await page.locator("aside dd", { hasText: /grew from \d to 4/ }).waitFor();
+  test("shows the range in which a service scales", async () => {
+    const labels = ["min=2", "max=4", "cpu=0.5"].map((each) => `--label-add=weft.scale.${each}`);
+    await swarm.docker("service", "update", "--detach", ...labels, "shop");
+    await row("shop").click();
+    await page.locator("aside dd", { hasText: "2 to 4 replicas" }).waitFor();
   });
 
   test("with weft.scale.keep, each client's scaling sets the replicas, and no deploy does", async () => {

@@ -156,11 +156,14 @@ describe("weft volume move", { skip: (await labUnavailable()) ?? false }, () => 
     await allRowsKept(rows);
     assert.equal((await swarm.converged("shop_db"))[0]?.host, n1);
 
-    const guide = new Guide("guides/volumes.md#move-one-volume", swarm.lab);
+    const guide = new Guide("guides/volumes.md#move-one-volume", swarm.lab, {
+      replace: { notes: "shop_data", editor: "shop_db" },
+    });
     await guide.run("Move one volume");
     await allRowsKept(rows);
     await withoutLeftovers();
     await guide.finish();
+    await swarm.docker("node", "update", "--availability", "drain", "n2");
     await allRowsKept(rows);
   });
 });

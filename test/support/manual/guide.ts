@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { REPOSITORY } from "../../../src/lab/directories.ts";
-import { COMPOSE, DEBIAN_CLI, DOCKER_CLIS } from "../../../src/lab/docker-clis.ts";
+import { COMPOSE, DEBIAN_CLI } from "../../../src/lab/docker-clis.ts";
 import type { Lab } from "../../../src/lab/lab.ts";
 import { traced } from "../../../src/lab/trace.ts";
 import { until } from "../../../src/lab/until.ts";
@@ -21,8 +21,6 @@ export interface GuideOptions {
   readonly repeat?: RegExp;
   /** For pages that continue with the files of another one. */
   readonly directory?: string;
-  /** The `docker` command. By default it is the newest one. */
-  readonly cli?: string;
   readonly env?: Readonly<Record<string, string>>;
 }
 
@@ -97,10 +95,10 @@ export class Guide {
       (each) => each.name === (this.#options.machines?.[name] ?? name),
     );
     assert.ok(machine, `the lab has no machine ${name}`);
-    const { cli = DOCKER_CLIS[0] ?? DEBIAN_CLI } = this.#options;
+    // `weft setup` installs this CLI, and it is the oldest one that readers have.
     const script = [
       `mkdir -p ${this.directory}; cd ${this.directory}; exec 2>&1`,
-      `PATH="${REPOSITORY}/bin:${dirname(cli)}:${dirname(COMPOSE)}:$PATH"`,
+      `PATH="${REPOSITORY}/bin:${dirname(DEBIAN_CLI)}:${dirname(COMPOSE)}:$PATH"`,
       text,
     ].join("\n");
     const env = { DOCKER_HOST: "unix:///run/weft.sock", ...this.#options.env };

@@ -1,17 +1,22 @@
-/** A newcomer's way through the manual: three hosts, an app with PostgreSQL and HTTPS, its backup and a restore. */
+/** A reader's way through the manual: the tutorial, then each guide in the map's order, in one cluster without a clean-up. */
 import assert from "node:assert/strict";
-import { appendFileSync, writeFileSync } from "node:fs";
+import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { REPOSITORY } from "../../../src/lab/directories.ts";
-import { newestCliUnavailable } from "../../../src/lab/docker-clis.ts";
+import { composeUnavailable } from "../../../src/lab/docker-clis.ts";
 import { missingProgram } from "../../../src/lab/images.ts";
 import { Lab } from "../../../src/lab/lab.ts";
 import { NODE } from "../../../src/lab/node-command.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
-import { Guide } from "../../support/manual/guide.ts";
-import { startPebble } from "../../support/pebble.ts";
+import { DAY_MS, TestAuthority } from "../../../src/manager/acme/testing/test-authority.ts";
+import { TRAEFIK } from "../../soak/stacks/places.ts";
+import { startKnot, TSIG_SECRET } from "../../support/knot.ts";
+import { unharmed } from "../../support/load.ts";
+import { prepareCIKey, SSHD } from "../../support/manual/ci-key.ts";
+import { Guide, type GuideOptions } from "../../support/manual/guide.ts";
+import { startIssuer } from "../../support/pebble.ts";
 import { Swarm } from "../../support/swarm.ts";
 
 /** A run at the page's time would disturb the test. */
@@ -21,11 +26,18 @@ const WAIT = { timeoutMs: 300_000 };
 const ROWS = "SELECT count(*), md5(string_agg(name, '' ORDER BY name)) FROM users";
 const directory = "/run/shop";
 
+const missing = [TRAEFIK, SSHD].find((path) => !existsSync(path));
+const skip =
+  (await labUnavailable()) ??
+  missingProgram("postgres") ??
+  composeUnavailable() ??
+  (missing && `${missing} is missing: run 'scripts/setup.sh slow'`) ??
+  false;
+
 /** Each test continues with the state of the one before. */
-describe("the manual's tutorial", {
-  skip: (await labUnavailable()) ?? missingProgram("postgres") ?? newestCliUnavailable() ?? false,
-}, () => {
+describe("the manual", { skip }, () => {
   let swarm: Swarm;
+  let withIssuer: GuideOptions;
   let backup: Guide;
   let restore: Guide;
   let rows: string;
@@ -54,40 +66,113 @@ describe("the manual's tutorial", {
   }
 
   before(async () => {
-    swarm = new Swarm(await Lab.create({ images: ["nginx", "postgres"] }));
+    swarm = new Swarm(
+      await Lab.create({ images: ["nginx", "postgres", "busybox", "dns-cache", "haproxy"] }),
+    );
     // The pages show n1 as the leader, so a busy machine must cause no election.
     const flags = ["--election-timeout", "10s"];
-    await Promise.all(swarm.hosts.map((host) => host.startDaemon({ flags })));
+    // The guide to balancing asks for this setting.
+    const listening = (ip: string) => ({ WEFT_DNS_LISTEN: `${ip}:9353` });
+    await Promise.all(
+      swarm.hosts.map((host) => host.startDaemon({ flags, env: listening(host.ip) })),
+    );
     for (const host of swarm.hosts) await host.engineOk(["tag", "postgres", "postgres:17"]);
+    withIssuer = await startNamesAndIssuer(swarm);
   });
   after(() => swarm?.[Symbol.asyncDispose]());
 
   it("makes a cluster of three managers", async () => {
     // `make release-check` installs the package, and compares the output of `weft setup`.
-    const skip = /^(make|apt) /;
+    const installed = { skip: /^(make|apt) / };
     const TOKEN = () => swarm.docker("swarm", "join-token", "-q", "worker");
-    await new Guide("start/by-hand.md", swarm.lab, { skip, replace: { TOKEN } }).finish();
-    await new Guide("start/install.md", swarm.lab, { skip }).finish();
+    await new Guide("start/by-hand.md", swarm.lab, { ...installed, replace: { TOKEN } }).finish();
+    await new Guide("start/install.md", swarm.lab, installed).finish();
     await new Guide("start/overview.md", swarm.lab).finish();
   });
 
   it("deploys an app with a database and HTTPS", async () => {
-    const { ip } = swarm.host(3);
-    await using pebble = await startPebble(swarm.client(), ip);
-    writeFileSync(swarm.manager.path("/run/issuer.pem"), pebble.roots);
-    appendFileSync(swarm.client().path("/etc/hosts"), `${ip} shop.example.com\n`);
     const setOthers = async (availability: string) => {
-      for (const node of ["n1", "n3"])
+      for (const node of ["n1", "n2"])
         await swarm.docker("node", "update", "--availability", availability, node);
     };
-    // The data begins on n2, which is lost later.
+    // The data begins on n3, which is lost later.
     await setOthers("pause");
     await new Guide("start/first-app.md", swarm.lab, {
+      ...withIssuer,
       directory,
-      replace: { "--agree": `--agree --directory ${pebble.directory} --ca /run/issuer.pem` },
-      env: { CURL_CA_BUNDLE: pebble.issuedRoot },
     }).finish();
     await setOthers("active");
+  });
+
+  it("publishes and restricts ports", () =>
+    new Guide("guides/routing-mesh.md", swarm.lab).finish());
+
+  it("balances connections", () =>
+    new Guide("guides/balancing.md", swarm.lab, { repeat: /^weft lb/ }).finish());
+
+  it("gives the cluster one address", () =>
+    new Guide("guides/floating-address.md", swarm.lab, { repeat: /floating move/ }).finish());
+
+  it("connects services", () =>
+    new Guide("guides/networks.md", swarm.lab, { repeat: /wget/ }).finish());
+
+  it("serves host names", () =>
+    new Guide("guides/host-names.md", swarm.lab, { replace: { "-s -u": "-fs -u" } }).finish());
+
+  it("gets certificates", async () => {
+    const { ip } = swarm.client();
+    const guide = new Guide("guides/https.md", swarm.lab, {
+      ...withIssuer,
+      replace: {
+        ...withIssuer.replace,
+        "weft acme dns": `weft acme dns --resolver ${ip}`,
+        "192.0.2.53": ip,
+        "YOUR-KEY": TSIG_SECRET,
+      },
+    });
+    const authority = await TestAuthority.create();
+    const notBeforeMs = Date.now() - DAY_MS;
+    const { leaf, key } = await authority.issue({ hosts: ["wiki.example.com"], notBeforeMs });
+    guide.write("fullchain.pem", leaf + authority.intermediate);
+    guide.write("privkey.pem", key);
+    await guide.finish();
+  });
+
+  it("stops a task", () => new Guide("guides/tasks.md", swarm.lab).finish());
+
+  it("updates a service, also from CI", async () => {
+    const guide = new Guide("guides/updates.md", swarm.lab);
+    await prepareCIKey(guide, swarm.lab);
+    await guide.finish();
+  });
+
+  it("orders a deploy, and schedules a job", () =>
+    new Guide("guides/jobs.md", swarm.lab, { replace: { "0 3 * * *": "0 3 29 2 *" } }).finish());
+
+  it("lets a service grow under load, and loses no request", async (t) => {
+    // A few requests a second exceed this target on any machine.
+    const guide = new Guide("guides/scaling.md", swarm.lab, { replace: { "0.5": "0.00005" } });
+    await guide.run("Follow the load");
+    await swarm.forwarding("site_web");
+    await swarm.answering(8088);
+    const urls = swarm.hosts.map(({ ip }) => `http://${ip}:8088/`);
+    const counts = await unharmed(
+      [swarm.client()],
+      urls,
+      async () => {
+        await guide.run("Keep a number that you set");
+        await guide.finish();
+        await guide.run("Follow the load");
+        assert.equal((await swarm.forwarding("site_web")).length, 4);
+      },
+      { pauseMs: 125 },
+    );
+    t.diagnostic(`${counts.map(({ sent }) => sent).join(" and ")} requests`);
+  });
+
+  it("finds and moves a volume", async () => {
+    await new Guide("guides/volumes.md", swarm.lab).finish();
+    assert.equal(await swarm.docker("exec", "editor", "ls", "/notes"), "first");
   });
 
   it("sets up a backup that fails without rows, and without files", async () => {
@@ -101,7 +186,7 @@ describe("the manual's tutorial", {
         "https://USER:PASSWORD@backup.example.com": `http://${swarm.client().ip}:${PORT}`,
         "0 3 * * *": `0 ${HOUR} * * *`,
         // The lab's image has restic.
-        "RUN apt-get": "ENV BUILT=1\n#",
+        "RUN apt-get": "#",
       },
     });
     await backup.run("Set it up");
@@ -152,8 +237,30 @@ describe("the manual's tutorial", {
     await swarm.converged("shop_app", WAIT.timeoutMs);
   });
 
+  it("deploys a built image", () => new Guide("guides/images.md", swarm.lab).finish());
+
+  it("deploys a Compose project", () => new Guide("guides/compose.md", swarm.lab).finish());
+
+  it("changes configs", () => new Guide("guides/containers.md", swarm.lab).finish());
+
+  // The lab has Traefik's program, but not its image.
+  it("runs Traefik beside the host names", () =>
+    new Guide("guides/tools.md", swarm.lab, {
+      replace: {
+        "image: traefik:v3.7":
+          "image: nginx\n    entrypoint: [/traefik, --global.checknewversion=false, --providers.swarm.refreshseconds=2s]",
+        "volumes:": `volumes:\n      - ${TRAEFIK}:/traefik:ro`,
+      },
+    }).finish());
+
+  it("looks into a task", () =>
+    new Guide("operate/troubleshooting.md#look-into-a-task", swarm.lab, {
+      repeat: /^weft stats/,
+    }).finish());
+
+  // This chapter comes last, because a reader keeps all three hosts.
   it("restores rows and files after the loss of their node", async () => {
-    await swarm.host(2).crash();
+    await swarm.host(3).crash();
     await restore.finish();
     assert.equal(await sql(ROWS), rows);
     assert.equal(await inUploads("cat a.png"), "picture");
@@ -177,3 +284,21 @@ describe("the manual's tutorial", {
     await backUp(() => updateJob("--force"));
   });
 });
+
+/** Points all names below example.com at n2. The result makes a guide use the lab's issuer. */
+async function startNamesAndIssuer(swarm: Swarm): Promise<GuideOptions> {
+  const client = swarm.client();
+  await startKnot(client, swarm.host(2).ip);
+  for (const machine of [client, ...swarm.hosts])
+    writeFileSync(machine.path("/etc/resolv.conf"), `nameserver ${client.ip}\n`);
+  const issuer = await startIssuer(client, {
+    name: "pebble",
+    port: 14_000,
+    resolver: `${client.ip}:53`,
+  });
+  writeFileSync(swarm.manager.path("/run/issuer.pem"), issuer.roots);
+  return {
+    replace: { "--agree": `--agree --directory ${issuer.directory} --ca /run/issuer.pem` },
+    env: { CURL_CA_BUNDLE: issuer.issuedRoot },
+  };
+}
