@@ -117,7 +117,7 @@ test("an update warns of the missing data", async () => {
   await drainForAMoment(cluster, "n1");
   const snapshot = cluster.store.view();
   assert.deepEqual(dataWarnings(snapshot, snapshot.get("service", "db") ?? assert.fail()), [
-    "the task runs without its data: volume data has it on n1",
+    "the task runs without its data, which is in volume data on n1",
   ]);
 });
 

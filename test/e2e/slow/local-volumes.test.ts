@@ -75,7 +75,7 @@ test("a database stays with its volume, has one writer, and reports a move", {
 
   await inside(second, "touch /data/go");
   await swarm.docker("node", "update", "--availability", "drain", "n2");
-  await shows(/without its data: volume shop_data has it on n2/, "why", "shop_db");
+  await shows(/without its data, which is in volume shop_data on n2/, "why", "shop_db");
   await shows(
     /n1 +shop_db\.1 +used since .*\nshop_data +n2 +- +left behind by shop_db\.1; used from /,
     "volume",

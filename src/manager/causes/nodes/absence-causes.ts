@@ -52,7 +52,7 @@ export function absenceCauses({ snapshot, service, slots, running }: Subject): r
         problem: `${wait} (${absence})`,
         fix: stays
           ? stayFix(snapshot, first, home)
-          : `${returnFix(home)}${wayOut(snapshot, service, nodes)}`,
+          : `${lossWarning(snapshot, first, home)}${returnFix(home)}${wayOut(snapshot, service, nodes)}`,
         ...concerning(tasks),
       });
     },
@@ -63,6 +63,16 @@ export function absenceCauses({ snapshot, service, slots, running }: Subject): r
 function awaitsData(snapshot: Snapshot, task: Task): boolean {
   const isRefused = task.nodeID === undefined && isWanted(task) && task.status.err !== undefined;
   return isRefused && awaitedCopiesOf(snapshot, task).length > 0;
+}
+
+/** It precedes the fix, because the task leaves its data even if the operator does nothing. It ends with a space. */
+function lossWarning(snapshot: Snapshot, task: Task, home: Node): string {
+  const isLimited =
+    Number.isFinite(failoverOf(task, home).ms) &&
+    volumePolicyOf(snapshot, task.serviceAnnotations.labels) !== "stay";
+  return isLimited && awaitsNode(task, home) && hasClaimOn(home, task) && mayBeReplaced(task)
+    ? "After its wait the task starts without its data, if another node can take it. "
+    : "";
 }
 
 function wayOut(snapshot: Snapshot, service: Service, nodes: readonly Node[]): string {

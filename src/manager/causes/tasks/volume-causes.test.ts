@@ -15,7 +15,7 @@ import {
 import { diagnoser } from "../diagnosis.ts";
 import { taskErrors } from "../task-errors.ts";
 
-const WITHOUT = "the task runs without its data: volume data has it on";
+const WITHOUT = "the task runs without its data, which is in volume data on";
 const DRAINED = "(a drain moves no data: see 'weft volume move')";
 
 function problems(cluster: SimulatedCluster, id = "db"): readonly string[] {
@@ -174,3 +174,22 @@ test("an image's volume without a mount is a remark", async () => {
     /^the image has a volume at \/data\/pg, and the service mounts none/,
   );
 });
+
+for (const [policy, labels, leaves] of [
+  ["leave", {}, true],
+  ["stay", STAY, false],
+] as const) {
+  test(`with ${policy}, the advice for a dead node says whether the task leaves its data by itself`, async () => {
+    await using cluster = await database({ labels });
+    await cluster.changeNode("n1", { state: "down" });
+    const snapshot = cluster.store.view();
+    const service = snapshot.get("service", "db") ?? assert.fail();
+    const [first] = diagnoser(snapshot, cluster.clock.now())(service).causes;
+    assert.equal(first?.fix.startsWith("After its wait the task starts without its data"), leaves);
+    await cluster.advance(30_000);
+    assert.equal(
+      cluster.running("db").some(({ nodeID }) => nodeID === "n2"),
+      leaves,
+    );
+  });
+}

@@ -269,7 +269,7 @@ function withoutData(snapshot: Snapshot, task: Task): TaskCause | undefined {
     problem: `${problem}${otherReplicaText(node, task, volume)}${drainRemark(snapshot.get("node", first.nodeID))}`,
     fix:
       wayTogether(snapshot, task, node, { volume, place: first }) ??
-      `${usesText(own)}${wayBack(snapshot, task, volume, first)}${wayOn(snapshot, volume, first, own)}`,
+      `${wayBack(snapshot, task, volume, first)}${wayOn(snapshot, volume, first, own)}${usesText(own)}`,
   };
 }
 
@@ -302,7 +302,7 @@ function problemOf(snapshot: Snapshot, volume: string, places: readonly VolumePl
     return `the task may run without its data: volume ${volume} also exists on ${where}`;
   return places.some(({ isLater }) => isLater === true)
     ? `the task lacks a part of its data: volume ${volume} has other writes on ${where}`
-    : `the task runs without its data: volume ${volume} has it on ${where}`;
+    : `the task runs without its data, which is in volume ${volume} on ${where}`;
 }
 
 function ownClaimOf(snapshot: Snapshot, task: Task, volume: string): PlacedClaim | undefined {
@@ -316,7 +316,7 @@ function usesText(own: PlacedClaim | undefined): string {
   const uses = (own === undefined ? [] : divergedCopiesOf(own)).map(({ name, firstUse, lastUse }) =>
     `${name} ${useText(firstUse, lastUse)}`.trim(),
   );
-  return uses.length === 0 ? "" : `These copies were written: on ${uses.join(", and on ")}. `;
+  return uses.length === 0 ? "" : ` Tasks have written on ${uses.join(", and on ")}.`;
 }
 
 /** The diverged copies that no task's cause names, as those of a stopped service or of a task's second volume. */
@@ -334,7 +334,7 @@ function unreportedCopies({ snapshot, service, wanted }: Subject): readonly Caus
       kind: "data-elsewhere",
       severity: "warning",
       problem: `volume ${volume} has different writes of ${claimantOf(own.claim)} on ${someOf(copies.map(({ name }) => name))}`,
-      fix: `${usesText(own)}To continue with the copy on ${other.name}, run ${choiceOf(snapshot, "return", { volume, place: other })}.${wayOn(snapshot, volume, other, own)}`,
+      fix: `To continue with the copy on ${other.name}, run ${choiceOf(snapshot, "return", { volume, place: other })}.${wayOn(snapshot, volume, other, own)}${usesText(own)}`,
     });
   });
 }

@@ -83,7 +83,7 @@ scenario(
     await converge();
     await cluster.world.sleep(5_000);
     assert.deepEqual(await problems(stage, first), [
-      `the task runs without its data: volume files has it on ${home.name} (a drain moves no data: see 'weft volume move')`,
+      `the task runs without its data, which is in volume files on ${home.name} (a drain moves no data: see 'weft volume move')`,
     ]);
     home.services.post(0, () => home.engine.removeVolume("files"));
     await cluster.world.sleep(1_000);
