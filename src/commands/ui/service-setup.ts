@@ -1,7 +1,9 @@
-/** Reads a service's networks, mounts, constraints and certificates. The page gets no variable, label or driver's option. */
+/** Reads the settings that a service's panel shows. The page gets no variable or driver's option, and only the labels named here. */
 
 import * as v from "valibot";
 import type { AcmeAnswer, CertificateAnswer } from "../../daemon/api/weft/http/acme-answer.ts";
+import { LABELS, portLabelAt } from "../../shared/cluster/labels/label-table.ts";
+import type { Labels } from "../../shared/cluster/objects.ts";
 import type { ServiceSetup } from "./ui-state.ts";
 
 const texts = v.optional(v.array(v.string()), []);
@@ -17,6 +19,7 @@ const mount = v.object({
 const inspected = v.object({
   Spec: v.object({
     Name: v.string(),
+    Labels: v.optional(v.record(v.string(), v.string()), {}),
     Networks: attachments,
     TaskTemplate: v.object({
       Networks: attachments,
@@ -46,7 +49,21 @@ export async function readSetup(
       return `${source} → ${Target}${ReadOnly ? ", read-only" : ""}`;
     }),
     constraints: Placement.Constraints,
+    clients: allowedClients(Spec.Labels),
   };
+}
+
+/** A port's own label replaces the general one. */
+function allowedClients(labels: Labels): readonly string[] {
+  const { name } = LABELS.publishAllow;
+  const only = (networks: string) => `only ${networks.replace(/,\s*/g, ", ")}`;
+  const ofPorts = Object.entries(labels).flatMap(([key, networks]) => {
+    const port = key.startsWith(name) ? portLabelAt(key)?.port : undefined;
+    return port === undefined ? [] : `port ${port}: ${only(networks)}`;
+  });
+  const general = labels[name];
+  if (general === undefined) return ofPorts;
+  return [...ofPorts, `${ofPorts.length === 0 ? "" : "other ports: "}${only(general)}`];
 }
 
 function certificateText({ Host, ExpiresAt }: CertificateAnswer): string {

@@ -16,6 +16,7 @@ import type { TlsFiles } from "../../daemon/api/server/server.ts";
 import type { TraceAnswer } from "../../daemon/api/weft/trace/trace.ts";
 import type { VolumesAnswer } from "../../daemon/api/weft/volumes/volumes-answer.ts";
 import type { ClusterFeed } from "./cluster-feed.ts";
+import { readNodeLabels } from "./node-labels.ts";
 import { readSetup } from "./service-setup.ts";
 import { followLog, isWorkersRefusal, type OpenLog } from "./task-log.ts";
 import type { FeedMessage } from "./ui-state.ts";
@@ -131,6 +132,7 @@ export class UIServer {
       return await ask(`/weft/mesh?service=${encodeURIComponent(query.get("service") ?? "")}`);
     }
     if (name === "setup") return await readSetup(ask, query.get("service") ?? "");
+    if (name === "labels") return await readNodeLabels(ask, query.get("node") ?? "");
     if (name === "volumes") {
       const { Volumes, Unlisted } = (await ask("/weft/volumes")) as VolumesAnswer;
       return { Volumes: Volumes.filter(({ NodeID }) => NodeID === query.get("node")), Unlisted };

@@ -29,7 +29,7 @@ export interface UIService extends OverviewService {
 
 /** One line of text for each item. */
 export type ServiceSetup = Readonly<
-  Record<"networks" | "mounts" | "constraints" | "certificates", readonly string[]>
+  Record<"networks" | "mounts" | "constraints" | "certificates" | "clients", readonly string[]>
 >;
 
 export interface UIState {

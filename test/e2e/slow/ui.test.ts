@@ -174,9 +174,31 @@ describe("the live page", { skip }, () => {
     await page.getByRole("dialog").getByText("Close").click();
   });
 
-  test("shows a node's memory, disk and volumes", async () => {
+  test("shows a service's allowed clients, and its canary", async () => {
+    const labels = ["weft.publish.allow=192.168.99.0/24", "weft.update.canary=5%"];
+    await swarm.docker(
+      "service",
+      "update",
+      "--detach",
+      "--env-add=A=1",
+      ...labels.map((label) => `--label-add=${label}`),
+      "shop",
+    );
+    await row("shop").click();
+    await page.locator("aside dd", { hasText: "only 192.168.99.0/24" }).waitFor();
+    await page.getByRole("rowheader", { name: "canary running" }).waitFor();
+    await swarm.docker("service", "rollback", "--detach", "shop");
+  });
+
+  test("shows a node's labels, memory, disk and volumes", async () => {
+    await swarm.docker("node", "update", "--label-add", "zone=east", "n2");
     await page.getByLabel("Nodes").getByRole("link", { name: "n2", exact: true }).click();
-    for (const fact of [/^Memory\d+ % of .* free/, /^Disk\d+ % of .* free/, /^dataused by store/])
+    for (const fact of [
+      /^Labelsnode.labels.zone=east$/,
+      /^Memory\d+ % of .* free/,
+      /^Disk\d+ % of .* free/,
+      /^dataused by store/,
+    ])
       await page.getByLabel("Node n2").locator("dl div", { hasText: fact }).waitFor();
   });
 

@@ -1,4 +1,4 @@
-/** One node: its problems, its host's memory and disk, and its local volumes. */
+/** One node: its problems and labels, its host's memory and disk, and its local volumes. */
 import type { OverviewNode } from "../../../daemon/api/weft/reports/overview-answer.ts";
 import type {
   VolumeCopyAnswer,
@@ -27,10 +27,12 @@ export function NodeDetail({ node, usage, onSearch }: NodeDetailProps) {
   const stats = usage.nodes[node.ID];
   const { Disk, MemoryAvailableBytes: available, MemoryTotalBytes = 0, Problem } = stats ?? {};
   const unknown = Problem === undefined ? "unknown" : `unknown, because ${Problem}`;
+  const { answer: labels, problem } = useAnswer<readonly string[]>(`labels?node=${node.ID}`);
   const facts = {
     Role: `${node.Leader ? "leader" : node.Role} · ${node.Availability}`,
     Address: node.Addr,
     Weft: node.Version,
+    Labels: labels === undefined ? problem : labels.join("\n") || "none",
     Memory: available === undefined ? unknown : spaceText(available, MemoryTotalBytes),
     Disk:
       Disk === undefined

@@ -64,6 +64,7 @@ function Facts({ service }: Pick<ServiceDetailProps, "service">) {
     Hosts: Routes.join("\n"),
     Certificates: setup?.certificates.join("\n"),
     Ports: ports.join(", "),
+    Clients: setup?.clients.join("\n"),
     Floating: Floating.map(
       ({ Address, Holder }) => `${Address} on ${Holder?.Hostname ?? "no node"}`,
     ).join(", "),
@@ -76,7 +77,7 @@ function Facts({ service }: Pick<ServiceDetailProps, "service">) {
     <>
       <FactList facts={facts} />
       {problem !== undefined && (
-        <small>Its networks, mounts and constraints are unknown. {problem}</small>
+        <small>Its allowed clients, networks, mounts and constraints are unknown. {problem}</small>
       )}
     </>
   );

@@ -69,7 +69,7 @@ function TaskRows({ task, state, usage, isRepeated }: TaskRowsProps) {
     <tbody class={hasEnded(task) ? "none" : ""}>
       <tr>
         <th scope="row" title={`${taskName(task, state)}, ID ${task.ID}`}>
-          <ToneMark tone={tone} /> {task.Slot} <span>{word}</span>
+          <ToneMark tone={tone} /> {task.Canary ? "canary" : task.Slot} <span>{word}</span>
         </th>
         <td>{state.nodes[task.NodeID]?.Hostname}</td>
         <td class="number">{agoText(Date.parse(task.Since), state.at)}</td>

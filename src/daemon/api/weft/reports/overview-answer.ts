@@ -111,6 +111,8 @@ export interface OverviewTask {
   readonly Restarts: number;
   /** Its node is away, so `State` is only the last known one. */
   readonly Lost?: true;
+  /** The task is a canary that has not been promoted. */
+  readonly Canary?: true;
 }
 
 export interface OverviewHistoryStep {

@@ -8,6 +8,7 @@ import { type Diagnosis, diagnoser } from "../../../../manager/causes/diagnosis.
 import { nodeCauses } from "../../../../manager/causes/nodes/node-causes.ts";
 import { scalingLines } from "../../../../manager/causes/services/scale-causes.ts";
 import { restartsOfTask } from "../../../../manager/orchestrator/slots/restart-counts.ts";
+import { isCanary } from "../../../../manager/orchestrator/slots/slots.ts";
 import type { Snapshot } from "../../../../manager/store/store.ts";
 import { publishedPorts } from "../../../../shared/cluster/networks/predefined-networks.ts";
 import { presenceOf } from "../../../../shared/cluster/nodes/node-state.ts";
@@ -185,7 +186,7 @@ function taskOf(task: Task, snapshot: Snapshot): OverviewTask {
     Since: timestamp,
     Message: err ?? message,
     Restarts: restartsOfTask(task),
-    ...present({ Lost: isLost }),
+    ...present({ Lost: isLost, Canary: isCanary(task) }),
   };
 }
 
