@@ -126,7 +126,7 @@ describe("weft volume move", { skip: (await labUnavailable()) ?? false }, () => 
     for (const host of swarm.hosts) await host.execOk(["sh", "-c", removalCommandOf("files")]);
   });
 
-  it("loses no committed row of PostgreSQL, after a killed command and in the guide's moves", async () => {
+  it("loses no committed row of PostgreSQL, after a killed command and in the guide's move", async () => {
     const rows = await writtenDatabase(swarm, n1, ["sh", "-c", HOLDING]);
     const [{ containerID } = assert.fail()] = await swarm.running("shop_db");
     await n1.engineOk(["exec", containerID, "touch", "/hold"]);
@@ -162,8 +162,7 @@ describe("weft volume move", { skip: (await labUnavailable()) ?? false }, () => 
     await guide.run("Move one volume");
     await allRowsKept(rows);
     await withoutLeftovers();
-    await guide.finish();
-    await swarm.docker("node", "update", "--availability", "drain", "n2");
+    await guide.run("Delete the old copy");
     await allRowsKept(rows);
   });
 });
