@@ -259,7 +259,10 @@ export class Dispatcher implements Startable {
   }
 
   /** Log lines of the tasks, from all nodes that run them. Ends after the last line, or with the signal. */
-  logs(subscription: LogSubscription, signal: AbortSignal): AsyncIterable<TaskLogMessage> {
+  logs(
+    subscription: LogSubscription,
+    signal: AbortSignal,
+  ): AsyncIterable<readonly TaskLogMessage[]> {
     return this.#logs.logs(subscription, signal);
   }
 

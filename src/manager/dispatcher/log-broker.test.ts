@@ -47,7 +47,7 @@ test("lines come from all nodes that run a task, and end with the last one", asy
   const [one, two] = await setUp(cluster);
   const signal = new AbortController().signal;
   const lines: TaskLogMessage[] = [];
-  for await (const message of cluster.dispatcher.logs(subscription(), signal)) lines.push(message);
+  for await (const batch of cluster.dispatcher.logs(subscription(), signal)) lines.push(...batch);
   assert.deepEqual(lines.map(textOf).toSorted(), ["one", "three", "two"]);
   assert.deepEqual(
     new Set(lines.map(({ taskID, nodeID }) => `${taskID} ${nodeID}`)),
@@ -64,7 +64,7 @@ test("when followed, it continues over new tasks until the reader ends", async (
   const taskIDs = ["t1", "t2", "later"];
   const reading = (async () => {
     const all = cluster.dispatcher.logs(subscription({ follow: true, taskIDs }), controller.signal);
-    for await (const message of all) seen.push(textOf(message));
+    for await (const batch of all) seen.push(...batch.map(textOf));
   })();
   await eventually("three lines", () => seen.length === 3);
   two.lines = [line("later", "four")];
@@ -94,8 +94,8 @@ test("when followed, a node that was away is asked again for the missed lines", 
   const seen: string[] = [];
   const reading = (async () => {
     const wanted = subscription({ follow: true, taskIDs: ["t1"], tail: 5 });
-    for await (const message of cluster.dispatcher.logs(wanted, controller.signal)) {
-      seen.push(textOf(message));
+    for await (const batch of cluster.dispatcher.logs(wanted, controller.signal)) {
+      seen.push(...batch.map(textOf));
     }
   })();
   await eventually("two lines", () => seen.length === 2);
@@ -153,7 +153,8 @@ test("followed, of two tasks of a node that was away no line is missing, and non
   const seen: string[] = [];
   const reading = (async () => {
     const wanted = subscription({ follow: true, taskIDs: ["t1", "t2", "t3"], tail: 5 });
-    for await (const message of broker.logs(wanted, controller.signal)) seen.push(textOf(message));
+    for await (const batch of broker.logs(wanted, controller.signal))
+      seen.push(...batch.map(textOf));
   })();
   // The node's daemon ends when it has sent all of one task, of another the first line, and of the third none.
   const first = asked.shift();
@@ -180,8 +181,8 @@ test("when followed, it continues in a node's next session although the end of t
   const seen: string[] = [];
   const reading = (async () => {
     const wanted = subscription({ follow: true, taskIDs: ["t1"] });
-    for await (const message of cluster.dispatcher.logs(wanted, controller.signal)) {
-      seen.push(textOf(message));
+    for await (const batch of cluster.dispatcher.logs(wanted, controller.signal)) {
+      seen.push(...batch.map(textOf));
     }
   })();
   await eventually("two lines", () => seen.length === 2);
@@ -209,8 +210,8 @@ test("a line with a false time, or under another task's name, is not taken, and 
     const seen: string[] = [];
     const reading = (async () => {
       const wanted = subscription({ follow: true, taskIDs: ["t1"] });
-      for await (const message of cluster.dispatcher.logs(wanted, controller.signal)) {
-        seen.push(textOf(message));
+      for await (const batch of cluster.dispatcher.logs(wanted, controller.signal)) {
+        seen.push(...batch.map(textOf));
       }
     })();
     // A node with a wrong answer is asked again after the next change of its task.
@@ -242,7 +243,7 @@ test("when followed, it ends with its tasks, after their last lines", async () =
     const wanted = subscription({ follow: true, taskIDs: [taskID] });
     const seen: string[] = [];
     const { signal } = new AbortController();
-    for await (const message of broker.logs(wanted, signal)) seen.push(textOf(message));
+    for await (const batch of broker.logs(wanted, signal)) seen.push(...batch.map(textOf));
     return seen;
   };
   const [spoken, silent] = [read("t1"), read("t2")];
@@ -268,7 +269,7 @@ test("a node without a session is reported with Docker's message, after the line
   const seen: string[] = [];
   const reading = async () => {
     const all = cluster.dispatcher.logs(subscription(), new AbortController().signal);
-    for await (const message of all) seen.push(textOf(message));
+    for await (const batch of all) seen.push(...batch.map(textOf));
   };
   await assert.rejects(reading(), {
     message:
@@ -289,15 +290,15 @@ test("a slow reader slows the node down: what waits for it is bounded", async ()
   const all = cluster.dispatcher
     .logs(subscription({ taskIDs: ["t1"] }), new AbortController().signal)
     [Symbol.asyncIterator]();
-  await all.next();
+  let next = await all.next();
   let last = -1;
   await eventually("the node waits", () => {
     const waits = made === last && made > 10;
     last = made;
     return waits;
   });
-  assert.ok(made < 150, `${made} of 200 lines of 100 kB were made for a reader of one`);
-  let read = 1;
-  while (!(await all.next()).done) read++;
+  assert.ok(made < 150, `${made} of 200 lines of 100 kB were made for a reader of one batch`);
+  let read = 0;
+  for (; next.done !== true; next = await all.next()) read += next.value.length;
   assert.equal(read, 200);
 });

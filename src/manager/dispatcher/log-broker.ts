@@ -52,10 +52,13 @@ export class LogBroker {
   }
 
   /**
-   * Log lines as they arrive, until every node has sent all. If a node could not be asked or went away, an error with
+   * Batches of lines as they arrive, until every node has sent all. If a node could not be asked or went away, an error with
    * Docker's text names it at the end. A follower asks such a node again when it is back, and ends with the tasks.
    */
-  async *logs(subscription: LogSubscription, signal: AbortSignal): AsyncIterable<TaskLogMessage> {
+  async *logs(
+    subscription: LogSubscription,
+    signal: AbortSignal,
+  ): AsyncIterable<readonly TaskLogMessage[]> {
     const reader = new Reader(subscription);
     if (subscription.follow) this.#followers.add(reader);
     const own = new Set<string>(subscription.taskIDs);
@@ -250,13 +253,13 @@ class Reader {
     this.#signal();
   }
 
-  async *lines(): AsyncIterable<TaskLogMessage> {
+  async *lines(): AsyncIterable<readonly TaskLogMessage[]> {
     for (;;) {
       const batch = this.#queue;
       this.#queue = [];
       this.#bytes = 0;
       this.#signal();
-      yield* batch;
+      if (batch.length > 0) yield batch;
       if (this.#queue.length > 0) continue;
       if (this.#ended) return;
       await this.#changed.promise;

@@ -1,4 +1,4 @@
-/** Lets log lines share a message or a write. One for each line would cost several times as much as the line itself. */
+/** Lets log lines share a message. One for each line would cost several times as much as the line itself. */
 import { inBatches } from "../../base/in-batches.ts";
 import type { TaskLogMessage } from "./assignment.ts";
 

@@ -125,7 +125,10 @@ export interface ManagerBackend {
   /** Computes the rotation that a change of the root starts, and passes it to `write`. Changes run one at a time. */
   changeRoot(asked: RootChange, write: (plan: RotationPlan) => Promise<void>): Promise<void>;
   /** Log lines of the tasks from all nodes, until the signal. */
-  logs(subscription: LogSubscription, signal: AbortSignal): AsyncIterable<TaskLogMessage>;
+  logs(
+    subscription: LogSubscription,
+    signal: AbortSignal,
+  ): AsyncIterable<readonly TaskLogMessage[]>;
   /** Rejects if this host has no plugin of this name that provides secrets. */
   checkSecretDriver(name: string): Promise<void>;
   /** Networks that this host has routes to at the moment. */

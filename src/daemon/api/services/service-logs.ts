@@ -8,7 +8,6 @@ import { findService, findTask } from "../../../manager/store/queries/finders.ts
 import type { StoreEvent } from "../../../manager/store/store.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
 import type { LogSubscription, TaskLogMessage } from "../../../shared/protocol/assignment.ts";
-import { logBatches } from "../../../shared/protocol/log-batches.ts";
 import type { ManagerBackend } from "../request/backend.ts";
 import { type Answer, type ApiCall, boolParam, param } from "../request/call.ts";
 import { knowsVersion } from "../request/client-version.ts";
@@ -101,7 +100,7 @@ class LogStream {
     for (const { id, serviceID } of fresh) this.#services.set(id, serviceID);
     const taskIDs = fresh.map(({ id }) => id);
     const subscription = { ...options, id: newID<string>(), taskIDs };
-    for await (const messages of logBatches(this.#manager.logs(subscription, this.#call.signal))) {
+    for await (const messages of this.#manager.logs(subscription, this.#call.signal)) {
       this.#writing = this.#writing.then(() => this.#write(messages));
       await this.#writing;
     }
@@ -114,8 +113,8 @@ class LogStream {
     const frames = messages.map((message) => {
       const prefix =
         (hasTime ? `${message.timestamp} ` : "") + (hasDetails ? `${this.#details(message)} ` : "");
-      const line = Buffer.concat([Buffer.from(prefix), message.data]);
-      return this.#isTty ? line : frame(message.stream, line);
+      const framed = frame(message.stream, message.data, prefix);
+      return this.#isTty ? framed.subarray(FRAME_HEADER_BYTES) : framed;
     });
     await writeAll(response, Buffer.concat(frames));
   }
@@ -127,14 +126,11 @@ class LogStream {
   }
 
   /** The log driver's details, and those from which the CLI reads the task and the node. */
-  #details(message: TaskLogMessage): string {
-    const details = [
-      ["com.docker.swarm.node.id", message.nodeID],
-      ["com.docker.swarm.service.id", this.#services.get(message.taskID) ?? ""],
-      ["com.docker.swarm.task.id", message.taskID],
-    ] as const;
-    const own = details.map(([key, value]) => `${key}=${encodeURIComponent(value)}`);
-    return [...(message.details === undefined ? [] : [message.details]), ...own].join(",");
+  #details({ nodeID, taskID, details }: TaskLogMessage): string {
+    const serviceID = this.#services.get(taskID) ?? "";
+    // IDs have no character that needs escaping.
+    const own = `com.docker.swarm.node.id=${nodeID},com.docker.swarm.service.id=${serviceID},com.docker.swarm.task.id=${taskID}`;
+    return details === undefined ? own : `${details},${own}`;
   }
 }
 
@@ -144,11 +140,13 @@ const STREAM_NUMBERS = { stdout: 1, stderr: 2, system: 3 } as const;
  * Docker's frame for multiplexed streams: stream, three zeros, length, line. `system` is an error of the answer
  * itself.
  */
-export function frame(stream: keyof typeof STREAM_NUMBERS, line: Uint8Array): Buffer {
-  const framed = Buffer.allocUnsafe(FRAME_HEADER_BYTES + line.length);
+export function frame(stream: keyof typeof STREAM_NUMBERS, line: Uint8Array, prefix = ""): Buffer {
+  const lineAt = FRAME_HEADER_BYTES + Buffer.byteLength(prefix);
+  const framed = Buffer.allocUnsafe(lineAt + line.length);
   framed.writeUInt32LE(STREAM_NUMBERS[stream], 0);
-  framed.writeUInt32BE(line.length, 4);
-  framed.set(line, FRAME_HEADER_BYTES);
+  framed.writeUInt32BE(framed.length - FRAME_HEADER_BYTES, 4);
+  framed.write(prefix, FRAME_HEADER_BYTES);
+  framed.set(line, lineAt);
   return framed;
 }
 

@@ -258,14 +258,14 @@ export class FakeBackend implements NodeBackend {
   /** Runs after each log line. */
   afterLine: () => Promise<void> = async () => {};
 
-  async *#logs(subscription: LogSubscription): AsyncIterable<TaskLogMessage> {
+  async *#logs(subscription: LogSubscription): AsyncIterable<readonly TaskLogMessage[]> {
     await this.#record(`logs ${JSON.stringify({ ...subscription, id: "" })}`);
     for (const taskID of subscription.taskIDs) {
       const nodeID = this.store.view().get("task", taskID)?.nodeID ?? "";
       for (const stream of ["stdout", "stderr"] as const) {
         const timestamp = "2026-01-02T03:04:05.000000006Z";
         const data = Buffer.from(`hello from ${taskID}\n`);
-        yield { taskID, nodeID, stream, timestamp, details: "a=1", data };
+        yield [{ taskID, nodeID, stream, timestamp, details: "a=1", data }];
         await this.afterLine();
       }
     }

@@ -1,6 +1,5 @@
 /** Log lines of this node's tasks for `service logs`. */
 
-import { present } from "../../../base/data/defined.ts";
 import { messageOf, NotFoundError } from "../../../base/errors.ts";
 import type { LogSubscription, TaskLogMessage } from "../../../shared/protocol/assignment.ts";
 import type { Engine, LogFrame } from "../../engine/engine.ts";
@@ -77,9 +76,10 @@ export function splitLine(frame: Uint8Array): {
 } {
   const space = frame.indexOf(SPACE);
   if (space <= 0 || space > TIMESTAMP_BYTES_MAX) return { data: frame };
-  const timestamp = Buffer.from(frame.subarray(0, space)).toString("latin1");
+  const bytes = Buffer.from(frame.buffer, frame.byteOffset, frame.length);
+  const timestamp = bytes.toString("latin1", 0, space);
   if (!/^\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)$/.test(timestamp)) return { data: frame };
   const end = frame.indexOf(SPACE, space + 1);
-  const details = Buffer.from(frame.subarray(space + 1, end)).toString("latin1");
-  return { timestamp, ...present({ details }), data: frame.subarray(end + 1) };
+  const [details, data] = [bytes.toString("latin1", space + 1, end), frame.subarray(end + 1)];
+  return details === "" ? { timestamp, data } : { timestamp, details, data };
 }

@@ -166,13 +166,13 @@ function decodeReportedState(text: string): TaskState {
 }
 
 /** RFC 3339 with nanoseconds at most. Docker's clients cannot read a list with any other time in it. */
-const TIME = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.\d{1,9})?(?:Z|[+-]\d\d:\d\d)$/;
+const TIME = /^(\d{4}-\d\d-(\d\d)T\d\d:\d\d:\d\d)(?:\.\d{1,9})?(?:Z|[+-]\d\d:\d\d)$/;
 
 export function decodeTime(text: string): string {
-  const seconds = TIME.exec(text)?.[1];
+  const [, seconds, day] = TIME.exec(text) ?? [];
   const isTime = seconds !== undefined && !Number.isNaN(Date.parse(text));
   // JavaScript reads the 30th of February as a day in March.
-  if (isTime && new Date(`${seconds}Z`).toISOString().startsWith(seconds)) return text;
+  if (isTime && new Date(`${seconds}Z`).getUTCDate() === Number(day)) return text;
   throw new InvalidParameterError(`invalid time ${quoted(text)}`);
 }
 
