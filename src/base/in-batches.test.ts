@@ -1,8 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { setImmediate } from "node:timers/promises";
 import { inBatches } from "./in-batches.ts";
 
-const batchesOf = (source: AsyncIterable<string>) => inBatches(source, (text) => text.length, 4);
+const batchesOf = (source: AsyncIterable<string>, pause = async () => {}) =>
+  inBatches(source, (text) => text.length, 4, pause);
 
 test("items that are ready share a batch, up to its size", async () => {
   async function* source() {
@@ -26,6 +28,24 @@ test("an item does not wait for the next one", async () => {
     later.resolve();
   }
   assert.deepEqual(seen, [["a"], ["b"]]);
+});
+
+test("the items of a pause share a batch, but the first item and a full batch do not wait", async () => {
+  let pause = Promise.withResolvers<void>();
+  async function* source() {
+    for (const item of ["a", "b", "ccc", "d", "e", "f"]) {
+      yield item;
+      if (item === "e") pause.resolve();
+      for (let turn = 0; turn < 3; turn += 1) await setImmediate();
+    }
+  }
+  const nextPause = () => {
+    pause = Promise.withResolvers();
+    return pause.promise;
+  };
+  const seen = [];
+  for await (const batch of batchesOf(source(), nextPause)) seen.push(batch);
+  assert.deepEqual(seen, [["a"], ["b", "ccc"], ["d", "e"], ["f"]]);
 });
 
 test("the items before a failure arrive, and then the failure", async () => {
