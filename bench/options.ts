@@ -25,6 +25,7 @@ export const PARTS = [
   "growth",
   "managers",
   "swarm",
+  "encryption",
   "wear",
 ] as const;
 export type Part = (typeof PARTS)[number];
@@ -65,6 +66,7 @@ Measures Weft on hosts of the lab. Needs root. Parts:
   managers    three managers with 1,000 simulated nodes and 20,000 tasks
   growth      a manager with ten times as many services, nodes, ports, ...
   swarm       instructions for a request, compared with Docker Swarm, on emulated kernels of Debian 12 and 13
+  encryption  instructions for a request with and without encryption, on the emulated kernel of Debian 13
   wear        memory, descriptors, files and kernel objects over 3,000 starts of tasks
 
 Options:

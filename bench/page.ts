@@ -10,12 +10,13 @@ import type { Part } from "./options.ts";
 import type { Report } from "./report.ts";
 import { summarizeScale } from "./scale/table.ts";
 import { renderStarts } from "./starts/table.ts";
-import { summarizeSwarm } from "./swarm/table.ts";
+import { renderEncryption, summarizeSwarm } from "./swarm/table.ts";
 import { renderUpdates } from "./updates/table.ts";
 
 /** The parts that have a table on the page. The others are only printed. */
 export const PAGE_TABLES = {
   swarm: ({ swarm }) => swarm && summarizeSwarm(swarm),
+  encryption: ({ encryption }) => encryption && renderEncryption(encryption),
   control: ({ control }) => control && summarizeControl(control),
   starts: ({ starts }) => starts && renderStarts(starts),
   updates: ({ updates }) => updates && renderUpdates(updates),
@@ -64,5 +65,5 @@ function replace(page: string, part: string, text: string): string {
 /** The command and the hardware. The emulator's counts of instructions do not depend on the machine. */
 function originOf({ machine, isQuick }: Report, part: string): string {
   const command = `make bench PART=${part}${isQuick ? " BENCH=--quick" : ""}`;
-  return `${command}  # ${part === "swarm" ? "emulated" : hardwareOf(machine)}`;
+  return `${command}  # ${["swarm", "encryption"].includes(part) ? "emulated" : hardwareOf(machine)}`;
 }

@@ -19,7 +19,7 @@ import type { Parts } from "./run.ts";
 import { benchScale } from "./scale/scale.ts";
 import { benchDeploys } from "./starts/deploys.ts";
 import { benchStarts } from "./starts/starts.ts";
-import { benchSwarm } from "./swarm/swarm.ts";
+import { benchEncryption, benchSwarm } from "./swarm/swarm.ts";
 import { benchUpdates } from "./updates/updates.ts";
 import { benchVolumes } from "./volumes/volumes.ts";
 import { benchWear } from "./wear/wear.ts";
@@ -47,5 +47,6 @@ export const ALL_PARTS: Parts = {
   growth: benchGrowth,
   managers: benchManagers,
   swarm: (_options, progress) => benchSwarm(progress),
+  encryption: (_options, progress) => benchEncryption(progress),
   wear: benchWear,
 };

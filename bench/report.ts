@@ -37,8 +37,8 @@ import { renderScale } from "./scale/table.ts";
 import type { DeploysReport } from "./starts/deploys.ts";
 import type { StartsReport } from "./starts/starts.ts";
 import { renderDeploys, renderStarts } from "./starts/table.ts";
-import type { SwarmReport } from "./swarm/swarm.ts";
-import { renderSwarm } from "./swarm/table.ts";
+import type { EncryptionReport, SwarmReport } from "./swarm/swarm.ts";
+import { renderEncryption, renderSwarm } from "./swarm/table.ts";
 import { renderUpdates } from "./updates/table.ts";
 import type { UpdatesReport } from "./updates/updates.ts";
 import { renderVolumes } from "./volumes/table.ts";
@@ -73,6 +73,7 @@ export interface Report {
   readonly growth?: GrowthReport;
   readonly managers?: ManagersReport;
   readonly swarm?: SwarmReport;
+  readonly encryption?: EncryptionReport;
   readonly wear?: WearReport;
 }
 
@@ -101,6 +102,7 @@ function renderParts(report: Report): readonly string[] {
     managers: report.managers && renderManagers(report.managers),
     growth: report.growth && renderGrowth(report.growth),
     swarm: report.swarm && renderSwarm(report.swarm),
+    encryption: report.encryption && renderEncryption(report.encryption),
     wear: report.wear && renderWear(report.wear),
   } satisfies Record<Part, string | undefined>;
   return PARTS.flatMap((part) => parts[part] ?? []);
