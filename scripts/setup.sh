@@ -47,7 +47,7 @@ slow="sshd:openssh-server ssh:openssh-client ansible-playbook:ansible prometheus
 soak="pg_ctlcluster:postgresql restic:restic"
 machines="qemu-system-x86_64:qemu-system-x86 mmdebstrap:mmdebstrap mkfs.ext4:e2fsprogs ssh:openssh-client"
 kernels="qemu-system-x86_64:qemu-system-x86 mmdebstrap:mmdebstrap modprobe:kmod cpio:cpio xz:xz-utils"
-release="rpmbuild:rpm $soak $machines $kernels"
+release="slirp4netns:slirp4netns original-awk:original-awk rpmbuild:rpm $soak $machines $kernels"
 bench="$soak keepalived:keepalived wrk:wrk iperf3:iperf3 dnsperf:dnsperf caddy:caddy h2load:nghttp2-client $stream
   /usr/lib/python3/dist-packages/requests/__init__.py:python3-requests /usr/share/nodejs/ws/package.json:node-ws"
 
