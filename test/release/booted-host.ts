@@ -70,7 +70,8 @@ export class BootedHost extends System {
       return ["running", "degraded"].includes(stdout.trim());
     };
     await until(isUp, { what: `the system of ${host.name} to be up`, timeoutMs: BOOT_MS });
-    const enter = ["nsenter", "-t", String(this.#init), "-r", "-m", "-p", "--"];
+    // A shutdown suspends all processes. A waiting nsenter would stay suspended, and keep the namespace from ending.
+    const enter = ["nsenter", "-t", String(this.#init), "-r", "-m", "-p", "setsid", "--fork"];
     await Service.start([...enter, ...FOLLOW_JOURNAL], { logFile: host.logFile("daemon") });
   }
 
