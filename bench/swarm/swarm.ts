@@ -9,7 +9,7 @@ import { SystemError } from "../../src/base/errors.ts";
 import type { Progress } from "../progress.ts";
 import { type ClusterCosts, costsIn, type EncryptionCosts } from "./costs.ts";
 
-/** Debian's releases, as `make kernel` names them. */
+/** Debian's releases, as test/kernel/run.sh names them. */
 export const RELEASES = ["bookworm", "trixie"] as const;
 export type Release = (typeof RELEASES)[number];
 

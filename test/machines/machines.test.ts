@@ -1,4 +1,4 @@
-/** `make machines`: the Debian package on two emulated machines. Each test builds on the ones before it. */
+/** The Debian package on two emulated machines. Each test builds on the ones before it. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { parseAnswer } from "../../src/lab/images.ts";

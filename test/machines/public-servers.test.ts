@@ -1,4 +1,4 @@
-/** `make machines`: `weft setup` on two servers that have only public addresses. Each test builds on the ones before it. */
+/** `weft setup` on two servers that have only public addresses. Each test builds on the ones before it. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { Lab } from "../../src/lab/lab.ts";

@@ -1,5 +1,5 @@
 /**
- * `make soak`, or `node test/soak/main.ts --minutes 10 --seed 7`: runs random operations from a seed. Fails when a
+ * `node test/soak/main.ts --minutes 10 --seed 7`: runs random operations from a seed. Fails when a
  * check found a fault. docs/internals/hacking.md has the options.
  */
 import { writeFileSync } from "node:fs";

@@ -1,5 +1,5 @@
 /**
- * `make sim`: runs one seed after the other until the time is over, or replays one with its whole history.
+ * Runs one seed after the other until the time is over, or replays one with its whole history.
  *
  *     node test/sim/cluster/main.ts --minutes 10 [--from 1000] [--seeds 500] [--failures 1]
  *     node test/sim/cluster/main.ts --seed 17

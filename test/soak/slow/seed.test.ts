@@ -34,7 +34,7 @@ const INIT: SoakInit = {
 const skip =
   (await labUnavailable()) ??
   (await EarlierVersion.unavailable(PREVIOUS_RELEASE)) ??
-  (!existsSync(TRAEFIK) && "Traefik is not installed; 'make test-slow' installs it");
+  (!existsSync(TRAEFIK) && "Traefik is not installed; 'scripts/setup.sh slow' installs it");
 
 test("stacks with drawn labels pass all checks after each operation", { skip }, async () => {
   const results = await soak(INIT, (lines) => process.stdout.write(`${lines.join("\n")}\n`));

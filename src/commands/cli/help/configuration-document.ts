@@ -62,7 +62,7 @@ A wrong \`weft.schedule\` starts no run, and a wrong \`weft.failover.after\` mea
 ## Service labels
 
 Set them with \`--label\` at \`docker service create\`, with \`--label-add\` at \`docker service update\`, or under \`deploy.labels\` in a stack file.
-They apply to running tasks too, without replacing them. Only \`weft.docker.socket\` needs new tasks. Unknown labels that begin with \`weft.\` are refused.
+They apply to running tasks too, without replacing them. Only \`weft.docker.socket\` and a service's first host name can need new tasks. Unknown labels that begin with \`weft.\` are refused.
 In stack files, \`labels\` beside \`deploy\` belong to the containers, and \`true\` needs quotes: \`weft.hold: "true"\`.
 
 These labels have no effect on containers, networks and nodes, or in another spelling such as \`weft_publish_allow\`. Weft refuses them there and names the fix.
