@@ -24,6 +24,7 @@ export const PARTS = [
   "names",
   "growth",
   "managers",
+  "idle",
   "swarm",
   "encryption",
   "wear",
@@ -64,6 +65,7 @@ Measures Weft on hosts of the lab. Needs root. Parts:
   lists       docker service ls and ps in a large cluster
   names       DNS answers
   managers    three managers with 1,000 simulated nodes and 20,000 tasks
+  idle        three managers at rest, and the loss of their leader, compared with Docker Swarm
   growth      a manager with ten times as many services, nodes, ports, ...
   swarm       instructions for a request, compared with Docker Swarm, on emulated kernels of Debian 12 and 13
   encryption  instructions for a request with and without encryption, on the emulated kernel of Debian 13

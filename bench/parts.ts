@@ -7,6 +7,7 @@ import { benchFailures } from "./failures/failures.ts";
 import { benchFloating } from "./floating/floating.ts";
 import { benchGrowth } from "./growth/growth.ts";
 import { benchHttps } from "./https/https.ts";
+import { benchIdle } from "./idle/idle.ts";
 import { benchImages } from "./images/images.ts";
 import { benchLists } from "./lists/lists.ts";
 import { benchManagers } from "./managers/managers.ts";
@@ -46,6 +47,7 @@ export const ALL_PARTS: Parts = {
   names: benchNames,
   growth: benchGrowth,
   managers: benchManagers,
+  idle: benchIdle,
   swarm: (_options, progress) => benchSwarm(progress),
   encryption: (_options, progress) => benchEncryption(progress),
   wear: benchWear,

@@ -16,6 +16,8 @@ import type { GrowthReport } from "./growth/growth.ts";
 import { renderGrowth } from "./growth/table.ts";
 import type { HttpsReport } from "./https/https.ts";
 import { renderHttps } from "./https/table.ts";
+import type { IdleReport } from "./idle/idle.ts";
+import { renderIdle } from "./idle/table.ts";
 import type { ImagesReport } from "./images/images.ts";
 import { renderImages } from "./images/table.ts";
 import type { ListsReport } from "./lists/lists.ts";
@@ -72,6 +74,7 @@ export interface Report {
   readonly names?: NamesReport;
   readonly growth?: GrowthReport;
   readonly managers?: ManagersReport;
+  readonly idle?: IdleReport;
   readonly swarm?: SwarmReport;
   readonly encryption?: EncryptionReport;
   readonly wear?: WearReport;
@@ -100,6 +103,7 @@ function renderParts(report: Report): readonly string[] {
     lists: report.lists && renderLists(report.lists),
     names: report.names && renderNames(report.names),
     managers: report.managers && renderManagers(report.managers),
+    idle: report.idle && renderIdle(report.idle),
     growth: report.growth && renderGrowth(report.growth),
     swarm: report.swarm && renderSwarm(report.swarm),
     encryption: report.encryption && renderEncryption(report.encryption),

@@ -45,10 +45,10 @@ export class Cluster {
   }
 
   /** Starts, creates a cluster with the first host as manager, and lets the others join one after the other. */
-  async form(): Promise<void> {
+  async form(role: "worker" | "manager" = "worker"): Promise<void> {
     await this.start();
     await this.docker(this.manager, ["swarm", "init", "--advertise-addr", this.manager.ip]);
-    const tokenCommand = ["swarm", "join-token", "-q", "worker"];
+    const tokenCommand = ["swarm", "join-token", "-q", role];
     const token = (await this.docker(this.manager, tokenCommand)).trim();
     const command = ["swarm", "join", "--token", token, `${this.manager.ip}:2377`];
     for (const host of this.hosts.slice(1)) await this.docker(host, command);

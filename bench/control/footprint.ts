@@ -1,12 +1,12 @@
-/** Memory and CPU time of the daemons on an idle worker. Both clusters need the Docker Engine, so it counts for both. */
+/** Memory and CPU time of the daemons on an idle node. Both clusters need the Docker Engine, so it counts for both. */
 import { setTimeout as pause } from "node:timers/promises";
 import type { Host } from "../../src/lab/host.ts";
 import { parseSchedstat } from "../cpu.ts";
 
 /** Matches the command lines of the Engine's daemons, but not of containers' shims. */
 const ENGINE = /^(\S*\/)?(dockerd|containerd)( |$)/;
-/** The same for Weft's daemon and its keeper. */
-const WEFT = /\/main\.(js|ts) (daemon|keeper)\b/;
+/** The same for Weft's daemon, its keeper and its etcd. */
+const WEFT = /\/main\.(js|ts) (daemon|keeper)\b|^\S*etcd --name=/;
 
 export interface Usage {
   readonly proportionalBytes: number;
