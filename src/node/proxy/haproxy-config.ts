@@ -24,7 +24,7 @@ export const LATENCY_KEY_FACTOR = 100;
 export const REJECTED_BUCKET = 99;
 /** The same for the statuses from 500 on. */
 export const ERRED_BUCKET = REJECTED_BUCKET - 1;
-/** Limits a request's headers, and a command with a certificate. */
+/** Limits a request's headers, and a command with a certificate. Each GET copies a whole buffer: see README.md. */
 export const BUFFER_BYTES = 32_768;
 /** The part of a buffer that stays free for the proxy's own headers. A route's headers have further room. */
 const REWRITE_BYTES = 1_024;
