@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { createServer as createHttpServer } from "node:http";
 import { connect, createServer, type Socket } from "node:net";
 import { join } from "node:path";
 import { duplexPair, PassThrough } from "node:stream";
@@ -7,9 +8,10 @@ import { test } from "node:test";
 import { UnavailableError } from "../../base/errors.ts";
 import { silentLogger } from "../../base/logger.ts";
 import { FakeClock } from "../../base/testing/fake-clock.ts";
-import { peerSocket } from "./etcd-member.ts";
+import { until } from "../../lab/until.ts";
+import { EtcdMember, peerSocket, peerURL } from "./etcd-member.ts";
 import { Relay } from "./relay.ts";
-import { withDirectory } from "./testing/with-etcd.ts";
+import { memberInit, missingEtcd, withDirectory } from "./testing/with-etcd.ts";
 
 test("etcd's attempts to reach a lost manager cost few connections, and a returned one is reached at once", () =>
   withDirectory(async (runDir) => {
@@ -32,6 +34,7 @@ test("etcd's attempts to reach a lost manager cost few connections, and a return
       for (let count = 0; count < 10; count++) {
         const socket = connect(join(runDir, peerSocket("b")));
         socket.on("error", () => {});
+        socket.write("GET /version HTTP/1.1\r\n\r\n");
         await once(socket, "close");
       }
     };
@@ -81,3 +84,41 @@ test("a silent connection ends, and one with etcd's heartbeats stays", () =>
       etcd.close();
     }
   }));
+
+test(
+  "etcd's probes cost no connection, and its other requests arrive",
+  { skip: missingEtcd() },
+  () =>
+    withDirectory(async (directory) => {
+      const init = memberInit(directory, "a");
+      const member = new EtcdMember(init);
+      const paths: string[] = [];
+      const peer = createHttpServer((request, response) => {
+        paths.push(request.url?.split("/", 3).join("/") ?? "");
+        response.writeHead(404).end();
+      });
+      const relay = new Relay({
+        ...init,
+        connect: async () => {
+          const [near, far] = duplexPair();
+          peer.emit("connection", far);
+          return near;
+        },
+      });
+      try {
+        member.start({ kind: "new" });
+        relay.setPeers(["b"]);
+        await member.ready();
+        await member.client.addLearner(peerURL("b"));
+        // These questions have the same interval as the probes.
+        await until(() => paths.filter((path) => path === "/version").length >= 2, {
+          what: "two questions for the peer's version",
+        });
+        assert.ok(paths.includes("/raft/stream"));
+        assert.ok(!paths.includes("/raft/probing"));
+      } finally {
+        await relay.stop();
+        await member.stop();
+      }
+    }),
+);

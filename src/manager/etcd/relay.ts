@@ -20,11 +20,17 @@ import { peerSocket } from "./etcd-member.ts";
 const REFUSE_MS = 100;
 /**
  * A connection ends after so many checks without data in either direction, as when one of its hosts has lost its address.
- * etcd has no read timeout on unix sockets, and would wait for ever. Its idle streams have a heartbeat every 1.7 s, and its
- * probes come every 4 s. The relay counts checks instead of time, because a suspended process has unread data.
+ * etcd has no read timeout on unix sockets, and would wait for ever. Its idle streams have a heartbeat every 1.7 s.
+ * The relay counts checks instead of time, because a suspended process has unread data.
  */
 const SILENT_CHECKS_MAX = 5;
 const CHECK_MS = 1_000;
+/**
+ * The relay refuses etcd's probes. etcd sends two to each peer every 4 s, and never reuses a connection to a unix socket,
+ * so each would cost a TLS handshake. Their results only go to etcd's warnings and metrics, which Weft does not read
+ * (rafthttp/probing_status.go).
+ */
+const PROBE = "GET /raft/probing ";
 
 interface Connection {
   readonly end: () => void;
@@ -89,15 +95,23 @@ export class Relay {
     const { runDir, log } = this.#init;
     const path = join(runDir, peerSocket(nodeID));
     rmSync(path, { force: true });
-    const server = createServer((local) => void this.#dial(local, nodeID));
+    const server = createServer((local) => this.#awaitRequest(local, nodeID));
     server.on("error", (error) => log.error("etcd's peer has no socket", { nodeID, error }));
     server.listen(path);
     this.#servers.set(nodeID, server);
   }
 
-  async #dial(local: Duplex, nodeID: string): Promise<void> {
+  #awaitRequest(local: Duplex, nodeID: string): void {
     // Without a listener, an error before the other connection is open would end the process.
     local.on("error", () => {});
+    local.once("data", (request: Buffer) => {
+      if (request.toString("latin1", 0, PROBE.length) === PROBE) return void local.destroy();
+      local.pause().unshift(request);
+      void this.#dial(local, nodeID);
+    });
+  }
+
+  async #dial(local: Duplex, nodeID: string): Promise<void> {
     const { clock, connect, log } = this.#init;
     const failedAt = this.#failedAt.get(nodeID) ?? Number.NEGATIVE_INFINITY;
     if (clock.monotonic() - failedAt < REFUSE_MS) return void local.destroy();
