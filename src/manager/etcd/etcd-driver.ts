@@ -111,6 +111,11 @@ export class EtcdDriver implements StoreSuccessor {
     return this.#feed.leader?.nodeID;
   }
 
+  /** Calls back when a manager has become the leader, until this driver is closed. */
+  watchLeader(listener: () => void): void {
+    this.#feed.watchLeader(listener);
+  }
+
   async load(): Promise<StoredState> {
     const { stored, modRevision, revision } = await this.#readHead();
     this.#feed.noteHead(stored, modRevision);

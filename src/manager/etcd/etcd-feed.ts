@@ -41,6 +41,7 @@ export interface KnownLeader {
 export class EtcdFeed {
   readonly #init: EtcdFeedInit;
   readonly #listeners = new Set<() => void>();
+  readonly #leaderListeners = new Set<() => void>();
   readonly #secrets = new Map<string, string>();
   /** The heads of the last revisions. */
   readonly #heads = new Map<Revision, KnownHead>();
@@ -108,6 +109,10 @@ export class EtcdFeed {
     return () => void this.#listeners.delete(listener);
   }
 
+  watchLeader(listener: () => void): void {
+    this.#leaderListeners.add(listener);
+  }
+
   /** The store has all events up to this revision. */
   consume(revision: Revision): void {
     this.#consumed = revision;
@@ -132,6 +137,7 @@ export class EtcdFeed {
 
   noteLeader(nodeID: string, modRevision: bigint): void {
     this.#leader = { nodeID, modRevision };
+    for (const listener of this.#leaderListeners) listener();
   }
 
   noteSecrets(secrets: Iterable<readonly [name: string, value: string]>): void {

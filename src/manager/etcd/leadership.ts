@@ -17,6 +17,8 @@ const POLL_MS = 1_000;
 const ALERT_POLL_MS = 50;
 /** The shorter interval continues for this time after the last sign of a failure, because the leader may return. */
 const ALERT_MS = 2_000;
+/** The interval at which a manager looks for such a sign. QUIET_MS and this time end before an election can begin. */
+const WATCH_MS = 250;
 const STATUS_MS = 500;
 /**
  * The time that a leader continues while its etcd does not answer. On a busy host etcd may only be slow. This is safe,
@@ -81,6 +83,7 @@ export class Leadership implements Startable {
   /** `isLeading` is true if this manager has just moved its store to etcd, and leads already. */
   start(isLeading = false): void {
     this.#isLeading = isLeading;
+    this.#init.driver.watchLeader(() => this.check());
     this.check();
   }
 
@@ -108,23 +111,23 @@ export class Leadership implements Startable {
     this.#timer?.cancel();
     this.#checking = this.#check().finally(() => {
       this.#checking = undefined;
-      this.#wait();
+      this.#wait(this.#init.clock.monotonic() + POLL_MS);
     });
   }
 
-  #wait(): void {
+  #wait(dueAt: number): void {
     if (this.#stopped) return;
     const { clock } = this.#init;
-    const askAgain = () => {
-      this.#timer = clock.timer("leadership", ALERT_POLL_MS, () => {
-        if (this.#mayHaveChanged()) this.#alertedAt = clock.monotonic();
-        const isAlert = clock.monotonic() - this.#alertedAt < ALERT_MS;
-        if (isAlert || clock.monotonic() >= dueAt) this.check();
-        else askAgain();
-      });
-    };
-    const dueAt = clock.monotonic() + POLL_MS;
-    askAgain();
+    this.#timer = clock.timer("leadership", this.#isAlert() ? ALERT_POLL_MS : WATCH_MS, () => {
+      if (this.#isAlert() || clock.monotonic() >= dueAt) this.check();
+      else this.#wait(dueAt);
+    });
+  }
+
+  #isAlert(): boolean {
+    const now = this.#init.clock.monotonic();
+    if (this.#mayHaveChanged()) this.#alertedAt = now;
+    return now - this.#alertedAt < ALERT_MS;
   }
 
   /** Whether the leader may have changed. */

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { delay, systemClock } from "../../../../src/base/clock.ts";
 import { until } from "../../../../src/lab/until.ts";
 import {
   growCluster,
@@ -11,6 +12,9 @@ import { test } from "../etcd/simulated.ts";
 
 /** Two election timeouts, and the time for the winner to notice. */
 const GAP_MS_MAX = 2_500;
+/** After this time without a change, the managers ask their etcd at the long interval. */
+const CALM_MS = 3_000;
+const HANDOVER_MS_MAX = 50;
 
 test("the cluster outlives its leader, and no acknowledged write is lost", () =>
   withDirectory(async (directory) => {
@@ -40,6 +44,28 @@ test("the cluster outlives its leader, and no acknowledged write is lost", () =>
         await until(() => written.every((id) => hasNode(store, id)), { what: "all writes" });
       }
       assert.ok(longestMs < GAP_MS_MAX, `writes were away for ${longestMs} ms`);
+    } finally {
+      await Promise.all(managers.map((manager) => manager.stop()));
+    }
+  }));
+
+test("a leader stops as soon as its successor leads", () =>
+  withDirectory(async (directory) => {
+    const managers = await growCluster(directory, ["a", "b", "c"]);
+    try {
+      for (let round = 0; round < 5; round++) {
+        const leader = await leaderOf(managers);
+        const [heir = assert.fail()] = await leader.membership.heirs((id) => id !== leader.nodeID);
+        await delay(systemClock, "calm", CALM_MS + 70 * round);
+        await leader.membership.handOver(heir);
+        managers.find(({ nodeID }) => nodeID === heir.nodeID)?.leadership?.check();
+        await delay(systemClock, "handover", HANDOVER_MS_MAX);
+        const leading = managers.filter(({ leadership }) => leadership?.isLeading === true);
+        assert.deepEqual(
+          leading.map(({ nodeID }) => nodeID),
+          [heir.nodeID],
+        );
+      }
     } finally {
       await Promise.all(managers.map((manager) => manager.stop()));
     }
