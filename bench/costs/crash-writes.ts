@@ -30,7 +30,7 @@ export async function addServices(cluster: Cluster, from: number, to: number): P
     for (const name of names) await create(cluster, name, network, "exec httpd -f");
     await cluster.untilRunningQuietly(first + STACK_SERVICES);
     for (const name of names) await docker("service", "update", "--detach", "--force", name);
-    for (const name of names) await untilTasks(cluster, name, "shutdown", 1);
+    for (const name of names) await untilReplaced(cluster, name);
     await cluster.untilRunningQuietly(first + STACK_SERVICES);
   }
 }
@@ -40,7 +40,7 @@ export async function writtenForCrash(cluster: Cluster, crashes: number): Promis
   await create(cluster, SERVICE, "stack0", "sleep 1; exit 1");
   const seen = new Set<string>();
   const writtenAfter = async (count: number) => {
-    while (seen.size < count) await untilTasks(cluster, SERVICE, "failed", seen.size + 1, seen);
+    while (seen.size < count) await untilNextCrash(cluster, seen);
     return { count: seen.size, ...writtenBy(cluster.manager) };
   };
   const before = await writtenAfter(FIRST_CRASHES);
@@ -65,21 +65,23 @@ async function create(
   ]);
 }
 
-/** `seen` collects the containers of the tasks in this state, because managers remove old tasks. */
-function untilTasks(
-  cluster: Cluster,
-  service: string,
-  state: string,
-  count: number,
-  seen = new Set<string>(),
-): Promise<void> {
-  const areEnough = async () => {
-    for (const task of await cluster.tasks(service)) {
-      if (task.state === state) seen.add(task.containerID);
+/** The old task may end in any state. Its successor runs only after that end. */
+function untilReplaced(cluster: Cluster, service: string): Promise<void> {
+  const isReplaced = async () =>
+    (await cluster.tasks(service)).some(({ desiredState }) => desiredState === "shutdown");
+  return cluster.until(isReplaced, `a replaced task of ${service}`, POLL_MS);
+}
+
+/** `seen` collects the containers of the failed tasks, because managers remove old tasks. */
+function untilNextCrash(cluster: Cluster, seen: Set<string>): Promise<void> {
+  const before = seen.size;
+  const hasCrashed = async () => {
+    for (const task of await cluster.tasks(SERVICE)) {
+      if (task.state === "failed") seen.add(task.containerID);
     }
-    return seen.size >= count;
+    return seen.size > before;
   };
-  return cluster.until(areEnough, `${count} ${state} tasks of ${service}`, POLL_MS);
+  return cluster.until(hasCrashed, `crash ${before + 1}`, POLL_MS);
 }
 
 /** The kernel counts the pages that a process has made dirty, without those of file systems in memory. */
