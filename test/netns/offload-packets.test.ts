@@ -101,6 +101,8 @@ describe("a single packet", { skip }, () => {
   before(async () => {
     // This thread and the tools that it starts get a network namespace of their own.
     assert.equal(koffi.load("libc.so.6").func("int unshare(int flags)")(CLONE_NEWNET), 0);
+    // The programs would count the links' own IPv6 multicast too.
+    execFileSync("sysctl", ["-qw", "net.ipv6.conf.default.disable_ipv6=1"]);
     execFileSync("ip", ["-batch", "-"], { input: NETWORK.join("\n") });
     execFileSync("sysctl", ["-qw", "net.ipv4.ip_forward=1"]);
     // This loads the module whose functions the programs call.
@@ -218,13 +220,11 @@ describe("a single packet", { skip }, () => {
   }
 });
 
-/** One reason for each packet. The links' own IPv6 multicast counts as `protocol`, and is left out. */
+/** One reason for each packet. */
 function countedSince(earlier: readonly ReasonCount[], later: readonly ReasonCount[]): string[] {
-  return later
-    .flatMap(({ reason, packets }, at) =>
-      Array<string>(packets - (earlier[at]?.packets ?? 0)).fill(reason),
-    )
-    .filter((reason) => reason !== "protocol");
+  return later.flatMap(({ reason, packets }, at) =>
+    Array<string>(packets - (earlier[at]?.packets ?? 0)).fill(reason),
+  );
 }
 
 function assertAbout(leftS: number, setS: number): void {
