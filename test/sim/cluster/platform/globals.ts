@@ -14,6 +14,7 @@ class Handle {
   timer: Timer | undefined;
   ref = (): this => this;
   unref = (): this => this;
+  [Symbol.dispose] = (): void => this.timer?.cancel();
 }
 
 function handleOf(timer: Timer): Handle {
