@@ -35,7 +35,7 @@ test("each write at the start of a daemon on a read-only disk names the cause an
   const script = `
     import { openStore } from ${JSON.stringify(STORE)};
     import { lockFile } from ${JSON.stringify(LOCK)};
-    import { NodeStateFile } from ${JSON.stringify(STATE)};
+    import { SavedStateFile } from ${JSON.stringify(STATE)};
     const [dataDir, empty] = process.argv.slice(1);
     const log = { child: () => log };
     const attempts = [
@@ -43,7 +43,7 @@ test("each write at the start of a daemon on a read-only disk names the cause an
       () => openStore({ dataDir: empty, clock: {}, log }),
       () => lockFile(dataDir + "/daemon.lock", ""),
       () => lockFile(empty + "/daemon.lock", ""),
-      () => new NodeStateFile(empty).write({}),
+      () => new SavedStateFile(empty).write({}),
     ];
     for (const attempt of attempts) {
       try { await attempt(); console.log("no error"); } catch (error) { console.log(error.message); }
