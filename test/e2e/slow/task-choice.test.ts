@@ -47,7 +47,7 @@ describe("the choice of a task", { skip }, () => {
 
   /** The slot of each client of the sticky service, through this node and port. */
   async function slotsThrough(host: Host, port: number): Promise<number[]> {
-    return await slotsAmong(await swarm.forwarding("app_shop"), host, port);
+    return await slotsAmong(await swarm.forwarding("app_cart"), host, port);
   }
 
   async function slotsAmong(tasks: readonly RunningTask[], { ip }: Host, port: number) {
@@ -61,7 +61,7 @@ describe("the choice of a task", { skip }, () => {
 
   /** The tasks that answer a task's requests to the sticky service's virtual IP. */
   async function virtualIPAnswers({ host, containerID }: RunningTask): Promise<Set<string>> {
-    const script = "for i in $(seq 20); do wget -qO- shop; done";
+    const script = "for i in $(seq 20); do wget -qO- cart; done";
     const answers = await host.engineOk(["exec", containerID, "sh", "-ec", script], WAIT);
     return new Set(answers.match(/^task \w+/gm));
   }
@@ -122,30 +122,30 @@ describe("the choice of a task", { skip }, () => {
   it("a sticky client has one task through every node and port, which `weft trace` names", async () => {
     const deploy = () =>
       swarm.manager.dockerOk(["stack", "deploy", "-c", "-", "app"], {
-        stdin: exampleOf("Sticky clients"),
+        stdin: exampleOf("Sticky clients").replace('"8092:80"', '"8081:80", "8082:80"'),
       });
     await deploy();
-    const ids = (await swarm.converged("app_shop")).map(({ id }) => id).sort();
+    const ids = (await swarm.converged("app_cart")).map(({ id }) => id).sort();
     await deploy();
     slots = await slotsThrough(swarm.host(1), 8081);
     assert.deepEqual(new Set(slots), new Set([1, 2, 3]));
     assert.deepEqual(await slotsThrough(swarm.host(2), 8082), slots);
     assert.deepEqual(await slotsThrough(swarm.host(3), 8081), slots);
-    assert.deepEqual((await swarm.running("app_shop")).map(({ id }) => id).sort(), ids);
+    assert.deepEqual((await swarm.running("app_cart")).map(({ id }) => id).sort(), ids);
     for (const at of [0, 1, 2]) {
       const { stdout } = await weft(swarm.manager, "trace", CLIENTS[at] ?? "", "n2:8081");
       assert.match(
         stdout,
-        new RegExp(`all connections[^]*served: task app_shop\\.${slots[at]}\\.`),
+        new RegExp(`all connections[^]*served: task app_cart\\.${slots[at]}\\.`),
       );
     }
   });
 
   it("scaling moves clients only to the new task, and back", async () => {
-    await swarm.docker("service", "scale", "-d", "app_shop=4");
+    await swarm.docker("service", "scale", "-d", "app_cart=4");
     const scaled = await slotsThrough(swarm.host(2), 8081);
     assert.deepEqual(new Set(scaled.filter((slot, at) => slot !== slots[at])), new Set([4]));
-    await swarm.docker("service", "scale", "-d", "app_shop=3");
+    await swarm.docker("service", "scale", "-d", "app_cart=3");
     assert.deepEqual(await slotsThrough(swarm.host(3), 8082), slots);
   });
 
@@ -154,7 +154,7 @@ describe("the choice of a task", { skip }, () => {
       const urls = swarm.hosts.map(({ ip }) => `http://${ip}:8081/`);
       await unharmed([swarm.client()], urls, async () => {
         const change = ["--update-order", order, "--env-add", `ORDER=${order}`];
-        await swarm.manager.dockerOk(["service", "update", ...QUICK, ...change, "app_shop"], WAIT);
+        await swarm.manager.dockerOk(["service", "update", ...QUICK, ...change, "app_cart"], WAIT);
       });
       assert.deepEqual(await slotsThrough(swarm.host(1), 8082), slots);
     });
@@ -175,12 +175,12 @@ describe("the choice of a task", { skip }, () => {
   });
 
   it("the clients of a dead node's task move, and return to its slot", async () => {
-    const tasks = await swarm.running("app_shop");
+    const tasks = await swarm.running("app_cart");
     const dead = tasks.find(({ host }) => host !== swarm.manager)?.host ?? assert.fail();
     const alive = swarm.hosts.filter((host) => host !== dead);
     await dead.crash();
     const isMoved = async () => {
-      const running = await swarm.running("app_shop");
+      const running = await swarm.running("app_cart");
       return running.length === 3 && running.every(({ host }) => host !== dead);
     };
     await until(isMoved, { what: "the task's replacement", ...WAIT });
@@ -189,7 +189,7 @@ describe("the choice of a task", { skip }, () => {
 
   async function untilSlotsThrough(host: Host): Promise<void> {
     const isBack = async () =>
-      (await slotsAmong(await swarm.running("app_shop"), host, 8081)).join() === slots.join();
+      (await slotsAmong(await swarm.running("app_cart"), host, 8081)).join() === slots.join();
     await until(isBack, { what: `the clients' slots through ${host.name}`, ...WAIT });
   }
 });
