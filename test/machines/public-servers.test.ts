@@ -35,6 +35,11 @@ services:
 networks:
   plain: { driver_opts: { encrypted: "false" } }
 `;
+const UNDO_ENCRYPTION = `docker stack rm shop
+weft encryption off
+echo y | docker network rm ingress
+docker network create --driver overlay --ingress ingress`;
+const HEALTHY = /^No problem(?![^]*not encrypted)/m;
 
 let lab: Lab;
 let cluster: InstalledCluster<EmulatedMachine>;
@@ -69,8 +74,8 @@ test("weft setup switches the encryption on, and a second run changes nothing", 
 });
 
 test("the link shows no request to a published port, a host name or a virtual IP", async () => {
-  const { n1, n2 } = cluster;
-  await n1.sh("docker stack deploy --detach --resolve-image never -c - shop", { stdin: STACK });
+  const { n2 } = cluster;
+  await deploy();
   assert.equal(await n2.readableFrames(allAnswer), 0);
   const optedOut = await n2.readableFrames(() => callFrom("outsider"));
   assert.notEqual(optedOut, 0, "the capture sees the network that has opted out");
@@ -91,8 +96,27 @@ test("a rebooted host serves again, and its traffic is still encrypted", async (
   await n2.reboot();
   await cluster.ready();
   assert.equal(await n2.readableFrames(allAnswer), 0);
-  await n1.shows("weft why", /^No problem(?![^]*not encrypted)/m);
+  await n1.shows("weft why", HEALTHY);
 });
+
+test("the steps of weft why encrypt a cluster that already runs services", async () => {
+  const { n1, n2 } = cluster;
+  await n1.sh(UNDO_ENCRYPTION);
+  await deploy();
+  assert.notEqual(await n2.readableFrames(allAnswer), 0);
+  const remark = await n1.shows("weft why", /not encrypted .*: ingress, shop_default\./);
+  const steps = /On a manager, run '(.+?)'/.exec(remark)?.[1] ?? assert.fail(remark);
+  assert.ok((await n1.run(["weft", "doctor"])).stdout.includes(steps), "the doctor has them too");
+  assert.match(await n1.sh(steps), /^Unencrypted networks: +shop_plain$/m);
+  await deploy();
+  await n1.shows("weft why", HEALTHY);
+  assert.equal(await n2.readableFrames(allAnswer), 0);
+});
+
+async function deploy(): Promise<void> {
+  const command = "docker stack deploy --detach --resolve-image never -c - shop";
+  await cluster.n1.sh(command, { stdin: STACK });
+}
 
 async function allAnswer(): Promise<void> {
   const { n1, client } = cluster;
