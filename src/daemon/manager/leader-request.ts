@@ -15,7 +15,7 @@ import { NotLeaderError } from "../../shared/cluster/not-leader.ts";
 /** The interval at which the forwarding manager checks whether that leader still leads. */
 const POLL_MS = 50;
 /** A leader sends heartbeats. After this time without one, it gets no new request. */
-const SILENT_MS = 5 * HEARTBEAT_MS;
+const SILENT_MS = 3 * HEARTBEAT_MS;
 /**
  * A former leader still answers earlier requests. It sends no heartbeats, only interim answers on the request's
  * connection. After this many polls without data there, it counts as lost. A pause of this daemon adds no polls.

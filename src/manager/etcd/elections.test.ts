@@ -2,12 +2,25 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Count } from "../../base/metrics/metrics.ts";
 import { FakeClock } from "../../base/testing/fake-clock.ts";
-import { Elections, parseElectionTimeout } from "./elections.ts";
+import { Elections, parseElectionTimeout, timingOptions } from "./elections.ts";
 
 test("the election timeout is a duration from 1s to 10s", () => {
   assert.deepEqual(["1s", "2500ms", "10s"].map(parseElectionTimeout), [1_000, 2_500, 10_000]);
   for (const text of ["", "0", "5", "999ms", "11s", "-2s", "soon"]) {
     assert.throws(() => parseElectionTimeout(text), /must be a duration from 1s to 10s, not/);
+  }
+});
+
+test("etcd gets at least the election timeout, in five or more whole heartbeat intervals", () => {
+  for (const wanted of [1_000, 1_099, 1_101, 2_500, 10_000]) {
+    const [interval = 0, timeout = 0] = timingOptions(wanted).map((each) =>
+      Number(each.split("=")[1]),
+    );
+    assert.equal(timeout % interval, 0);
+    assert.ok(
+      timeout >= Math.max(wanted, 5 * interval) && timeout < wanted + interval,
+      `${timeout} ms`,
+    );
   }
 });
 

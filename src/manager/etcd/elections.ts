@@ -59,8 +59,18 @@ export class Elections {
   }
 }
 
-/** The interval of the heartbeats that the leader's etcd sends. */
-export const HEARTBEAT_MS = 100;
+/**
+ * The interval of the heartbeats that the leader's etcd sends. They are a large part of an idle manager's cost, so the default
+ * election timeout has only five intervals, which is etcd's minimum. The first interval has partly passed when a heartbeat
+ * arrives. Five intervals therefore take ELECTION_MS on average.
+ */
+export const HEARTBEAT_MS = 220;
 
 /** The leader may have failed after this time without data. */
-export const QUIET_MS = 3 * HEARTBEAT_MS;
+export const QUIET_MS = 2 * HEARTBEAT_MS;
+
+/** etcd counts its election timeout in whole heartbeat intervals, and would round it down. */
+export function timingOptions(electionMs = ELECTION_MS): readonly string[] {
+  const intervals = Math.ceil(electionMs / HEARTBEAT_MS);
+  return [`--heartbeat-interval=${HEARTBEAT_MS}`, `--election-timeout=${intervals * HEARTBEAT_MS}`];
+}

@@ -12,7 +12,7 @@ import { present } from "../../base/data/defined.ts";
 import { messageOf, SystemError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import { killChild } from "../../base/process/kill-child.ts";
-import { ELECTION_MS, HEARTBEAT_MS } from "./elections.ts";
+import { timingOptions } from "./elections.ts";
 import { EtcdClient } from "./etcd-client.ts";
 import { hasEtcdData } from "./store-backend-file.ts";
 
@@ -216,7 +216,7 @@ export class EtcdMember {
   }
 
   #options(): string[] {
-    const { nodeID, dataDir, electionMs = ELECTION_MS } = this.#init;
+    const { nodeID, dataDir, electionMs } = this.#init;
     const isNew = !hasEtcdData(dataDir);
     const beginning = this.#beginning;
     const members = isNew && beginning.kind === "join" ? beginning.members : [nodeID];
@@ -231,8 +231,7 @@ export class EtcdMember {
       `--initial-cluster=${members.map((each) => `${each}=${peerURL(each)}`).join()}`,
       `--initial-cluster-state=${state}`,
       ...(beginning.kind === "alone" ? ["--force-new-cluster"] : []),
-      `--heartbeat-interval=${HEARTBEAT_MS}`,
-      `--election-timeout=${electionMs}`,
+      ...timingOptions(electionMs),
       "--pre-vote",
       // etcd may consider a reachable member unreachable for a long time, and would then refuse new members. Weft
       // checks the quorum itself.

@@ -367,7 +367,7 @@ export class ReplicatedStore implements Startable {
     return this.#disk.problem;
   }
 
-  /** The time since the last data from that manager's etcd. A leader sends a heartbeat every 100 ms. */
+  /** The time since the last data from that manager's etcd. A leader sends several heartbeats a second. */
   quietMs(nodeID: string): number {
     return nodeID === this.#nodeID ? 0 : this.#relay.quietMs(nodeID);
   }

@@ -163,7 +163,10 @@ export class Replica {
     this.#votes = undefined;
     this.#isHeir = false;
     this.#quietMs = 0;
-    this.#patienceMs = this.#init.electionMs * (1 + this.#process.random.next());
+    // Raft draws a whole number of ticks, from the election timeout to just below twice as many.
+    const { electionMs, heartbeatMs } = this.#init;
+    const ticks = Math.floor((electionMs / heartbeatMs) * (1 + this.#process.random.next()));
+    this.#patienceMs = ticks * heartbeatMs;
   }
 
   #onAppend({ from, term, entry, commit, stored }: Extract<Received, { kind: "append" }>): void {
