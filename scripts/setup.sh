@@ -45,7 +45,7 @@ slow="sshd:openssh-server ssh:openssh-client ansible-playbook:ansible prometheus
   keepalived:keepalived chromium:chromium promtool:promtool|prometheus h2load:nghttp2-client serf:serf npm:npm
   pg_ctlcluster:postgresql restic:restic setfattr:attr setfacl:acl setcap:libcap2-bin lego:lego knotd:knot"
 soak="pg_ctlcluster:postgresql restic:restic"
-machines="qemu-system-x86_64:qemu-system-x86 mmdebstrap:mmdebstrap mkfs.ext4:e2fsprogs ssh:openssh-client"
+machines="qemu-system-x86_64:qemu-system-x86 mmdebstrap:mmdebstrap mkfs.ext4:e2fsprogs ssh:openssh-client faketime:faketime"
 kernels="qemu-system-x86_64:qemu-system-x86 mmdebstrap:mmdebstrap modprobe:kmod cpio:cpio xz:xz-utils"
 release="slirp4netns:slirp4netns original-awk:original-awk rpmbuild:rpm $soak $machines $kernels"
 bench="$soak keepalived:keepalived wrk:wrk iperf3:iperf3 dnsperf:dnsperf caddy:caddy h2load:nghttp2-client $stream

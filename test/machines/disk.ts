@@ -11,6 +11,11 @@ const PACKAGES = [
   ...["docker.io", "docker-cli", "nftables", "iptables", "iputils-ping", "haproxy"],
 ];
 const SIZE = "4G";
+/** These units take much of an emulated boot. The Engine loads its AppArmor profile itself. */
+const UNUSED_UNITS = [
+  ...["apparmor.service", "e2scrub_reap.service", "getty.target", "timers.target"],
+  ...["ldconfig.service", "systemd-hwdb-update.service", "modprobe@.service"],
+];
 
 export interface Disk {
   readonly file: string;
@@ -38,6 +43,7 @@ export async function makeDisk(file: string, identity: Identity): Promise<Disk> 
     writeFileSync(target, `${text}\n`);
   }
   await runOk(["systemctl", "--root", copy, "enable", "systemd-networkd"]);
+  await runOk(["systemctl", "--root", copy, "mask", ...UNUSED_UNITS]);
   await runOk(["mkfs.ext4", "-q", "-d", copy, file, SIZE]);
   rmSync(copy, { recursive: true });
   return { file, kernel: join(root, "vmlinuz"), initrd: join(root, "initrd.img") };

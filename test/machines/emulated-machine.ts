@@ -11,6 +11,7 @@ import { type RunOptions, type RunResult, run, runOk, Service } from "../../src/
 import { captured } from "../kernel/members.ts";
 import { FOLLOW_JOURNAL, System } from "../release/system.ts";
 import { type Disk, makeDisk } from "./disk.ts";
+import { withSlowClock } from "./slow-clock.ts";
 
 const FIRST_ADDRESS = 100;
 /** With several emulated processors, V8's threads crash Node.js. */
@@ -26,6 +27,8 @@ const KERNEL_OPTIONS = [
   "no_timer_check tsc=reliable",
   // Page table isolation would empty the emulator's TLB at each system call.
   "mitigations=off",
+  // Programs keep their addresses, so the emulator translates them only once.
+  "norandmaps",
 ].join(" ");
 const SSH_OPTIONS = [
   ...["BatchMode=yes", "IdentityAgent=none", "LogLevel=ERROR", "KexAlgorithms=curve25519-sha256"],
@@ -56,7 +59,7 @@ export class EmulatedMachine extends System {
   static async create(
     { lan, runDir, dataDir }: Lab,
     number: number,
-    prefix = LAN_PREFIX_IPV4,
+    prefix: string,
   ): Promise<EmulatedMachine> {
     const [name, address] = [`n${number}`, lanAddress(FIRST_ADDRESS + number - 1)];
     const [keyFile, logFile] = [join(runDir, `${name}.key`), join(runDir, `${name}.log`)];
@@ -80,7 +83,7 @@ export class EmulatedMachine extends System {
       ...["-netdev", `tap,id=lan,ifname=${tap.name},script=no,downscript=no`],
       ...["-device", `virtio-net-pci,netdev=lan,mac=${tap.mac},romfile=`],
     ];
-    this.#emulator = await Service.start(lan.enter([...TIED, ...qemu]), { logFile });
+    this.#emulator = await Service.start(lan.enter([...TIED, ...withSlowClock(qemu)]), { logFile });
     await this.#started();
   }
 

@@ -97,12 +97,12 @@ const onKernel = ([kernel, ...files]: readonly string[]) => [
  */
 export const RELEASE_CHECK: readonly Part[] = [
   { name: "soak", cores: 2, argv: [...NODE, "test/soak/main.ts", "--seed=1", "--minutes=10"] },
-  ...filesOf(OTHER_SUITES.machines).map((file) => ({
-    name: `machines/${basename(file, ".test.ts")}`,
+  {
+    name: "machines",
     cores: 2,
     lock: "packages",
-    argv: ["env", "WEFT_LAB_PATIENCE=10", ...TEST, file],
-  })),
+    argv: ["env", "WEFT_LAB_PATIENCE=10", ...TEST, ...filesOf(OTHER_SUITES.machines)],
+  },
   ...filesOf(OTHER_SUITES.release).map((file) => ({
     name: `release/${basename(file, ".test.ts")}`,
     lock: "packages",

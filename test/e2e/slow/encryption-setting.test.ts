@@ -1,6 +1,6 @@
 /**
  * Real clients and the previous release meet `weft encryption on`. A node refuses that setting on a kernel without WireGuard,
- * so the API and its store run without a node here. test/machines/public-servers.test.ts reads the packets.
+ * so the API and its store run without a node here. test/machines/machines.test.ts reads the packets.
  */
 import assert from "node:assert/strict";
 import { cpSync, existsSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";

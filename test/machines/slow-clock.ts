@@ -1,0 +1,17 @@
+/**
+ * Slows down the clocks of emulated machines. Without KVM, a program can take fifty times as long. It would then miss its own
+ * time limits, and the daemons' periodic work would fill the processor.
+ */
+import { existsSync } from "node:fs";
+
+/** A machine's seconds in one real second. */
+const SPEED = 0.2;
+/** The loader replaces $LIB. */
+const LIBRARY = "/usr/$LIB/faketime/libfaketimeMT.so.1";
+
+/** All machines of this process have the same time, also one that starts later. */
+export function withSlowClock(qemu: readonly string[]): readonly string[] {
+  if (existsSync("/dev/kvm")) return qemu;
+  const lagSeconds = Math.round(process.uptime() * (1 - SPEED));
+  return ["env", `LD_PRELOAD=${LIBRARY}`, `FAKETIME=-${lagSeconds} x${SPEED}`, ...qemu];
+}
