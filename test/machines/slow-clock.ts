@@ -8,10 +8,20 @@ import { existsSync } from "node:fs";
 const SPEED = 0.2;
 /** The loader replaces $LIB. */
 const LIBRARY = "/usr/$LIB/faketime/libfaketimeMT.so.1";
+/** The library names its shared memory after the process ID, and a killed emulator would leave it behind. */
+const OWN_SHARED_MEMORY = [
+  "unshare",
+  "--mount",
+  "sh",
+  "-c",
+  'mount -t tmpfs shm /dev/shm && exec "$@"',
+  "sh",
+];
 
 /** All machines of this process have the same time, also one that starts later. */
 export function withSlowClock(qemu: readonly string[]): readonly string[] {
   if (existsSync("/dev/kvm")) return qemu;
   const lagSeconds = Math.round(process.uptime() * (1 - SPEED));
-  return ["env", `LD_PRELOAD=${LIBRARY}`, `FAKETIME=-${lagSeconds} x${SPEED}`, ...qemu];
+  const variables = [`LD_PRELOAD=${LIBRARY}`, `FAKETIME=-${lagSeconds} x${SPEED}`];
+  return [...OWN_SHARED_MEMORY, "env", ...variables, ...qemu];
 }
