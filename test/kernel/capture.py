@@ -1,4 +1,7 @@
-"""capture.py LINK TEXT: reads the frames of a link until SIGTERM, then prints how many there were, and how many had the text."""
+"""capture.py LINK TEXT [MAC…]: reads the frames of a link until SIGTERM, then prints how many there were, and how many had the text.
+
+With MAC addresses, only frames from these senders count.
+"""
 
 import signal
 import socket
@@ -9,6 +12,7 @@ SO_RCVBUFFORCE = 33
 BUFFER_BYTES = 256 << 20
 
 link, text = sys.argv[1], sys.argv[2].encode()
+senders = sys.argv[3:]
 frames = readable = 0
 with socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(ETH_P_ALL)) as capture:
     capture.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, BUFFER_BYTES)
@@ -21,6 +25,8 @@ with socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(ETH_P_ALL)) a
             frame = capture.recv(65_536)
         except BlockingIOError:
             break
+        if senders and frame[6:12].hex(":") not in senders:
+            continue
         frames += 1
         readable += text in frame
 print(f"{frames} frames, {readable} readable")

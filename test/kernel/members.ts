@@ -53,8 +53,9 @@ export async function captured(
   host: Pick<Place, "spawn">,
   work: () => Promise<void>,
   link = "eth0",
+  senderMACs: readonly string[] = [],
 ) {
-  const capture = await host.spawn([PYTHON, CAPTURE_PROGRAM, link, TEXT]);
+  const capture = await host.spawn([PYTHON, CAPTURE_PROGRAM, link, TEXT, ...senderMACs]);
   await until(() => capture.output().includes("started"), { what: "the capture to start" });
   await work();
   await capture.end();

@@ -104,12 +104,13 @@ export class EmulatedMachine extends System {
       await this.sh("docker load", { stdin: readFileSync(await imageArchive(image)) });
   }
 
-  /** Counts the frames with the requests' text at this machine's port of the switch. */
-  async readableFrames(work: () => Promise<void>): Promise<number> {
+  /** Counts the frames with the requests' text between this machine and its peer. A client's own frames do not count. */
+  async readableFrames(peer: EmulatedMachine, work: () => Promise<void>): Promise<number> {
     const { lan, logFile } = this.#parts;
     const spawn = (argv: readonly string[]) =>
       Service.start(lan.enter([...TIED, ...argv]), { logFile: `${logFile}.capture-${Date.now()}` });
-    const { frames, readable } = await captured({ spawn }, work, portOf(this.name));
+    const senders = [this, peer].map((machine) => machine.#parts.tap.mac);
+    const { frames, readable } = await captured({ spawn }, work, portOf(this.name), senders);
     assert.ok(frames > 0, "the capture has seen no frame");
     return readable;
   }

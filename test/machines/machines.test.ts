@@ -83,7 +83,7 @@ test("weft setup switches the encryption on, and a second run changes nothing", 
 test("the link shows no request to a published port, a host name or a virtual IP", async () => {
   await deploy();
   await servesEncrypted();
-  const optedOut = await cluster.n2.readableFrames(() => networkAnswers("outsider"));
+  const optedOut = await cluster.n2.readableFrames(cluster.n1, () => networkAnswers("outsider"));
   assert.notEqual(optedOut, 0, "the capture sees the network that has opted out");
 });
 
@@ -93,7 +93,8 @@ test("an update loses no request", async () => {
     [client],
     [`http://${n1.ip}:8080/`],
     async () => void (await n1.sh("docker service update --quiet --force shop_web")),
-    { pauseMs: 250 },
+    // More requests would fill an emulated processor.
+    { pauseMs: 1_250 },
   );
 });
 
@@ -113,7 +114,7 @@ test("the steps of weft why encrypt a cluster that already runs services", async
   const { n1, n2 } = cluster;
   await n1.sh(UNDO_ENCRYPTION);
   await deploy();
-  assert.notEqual(await n2.readableFrames(allAnswers), 0);
+  assert.notEqual(await n2.readableFrames(n1, allAnswers), 0);
   const remark = await n1.shows("weft why", /not encrypted .*: ingress, shop_default\./);
   const steps = /On a manager, run '(.+?)'/.exec(remark)?.[1] ?? assert.fail(remark);
   assert.ok((await n1.run(["weft", "doctor"])).stdout.includes(steps), "the doctor has them too");
@@ -140,7 +141,7 @@ async function deploy(): Promise<void> {
 
 async function servesEncrypted(): Promise<void> {
   await cluster.ready();
-  assert.equal(await cluster.n2.readableFrames(allAnswers), 0);
+  assert.equal(await cluster.n2.readableFrames(cluster.n1, allAnswers), 0);
   await cluster.n1.shows("weft why", HEALTHY);
 }
 
