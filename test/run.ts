@@ -289,7 +289,7 @@ async function runFile(pool: Pool, file: string): Promise<void> {
     const crash = "exitCode" in error ? lastLines(stderr) : "";
     failedTests.push(`${name}: ${shortened(`${messageOf(error.cause ?? error)} ${crash}`)}`);
     // The run may be cut off before the file's output is printed.
-    if (failedTests.length === 1) print(`✖ ${file}: ${name}\n`);
+    if (failedTests.length === 1) print(`✖ ${file}: ${failedTests[0]}\n`);
   });
   const forbiddenSkips: string[] = [];
   events.on("test:pass", ({ name, ...marks }) => {
