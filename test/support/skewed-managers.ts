@@ -1,5 +1,5 @@
 /** Three managers whose clocks differ by 30 s, each with a small disk. */
-import type { Host } from "../../src/lab/host.ts";
+import type { DaemonOptions, Host } from "../../src/lab/host.ts";
 import { allReachable } from "./manager-status.ts";
 
 const SKEW_MS = 30_000;
@@ -7,7 +7,10 @@ const SKEWED_CLOCK = new URL("./skewed-clock.ts", import.meta.url).pathname;
 const DISK = ["-t", "tmpfs", "-o", "size=600m,mode=700", "tmpfs", "/var/lib/weft"];
 
 /** Makes a cluster of three hosts. The second and the third one join at once. */
-export async function formManagers(hosts: readonly Host[]): Promise<void> {
+export async function formManagers(
+  hosts: readonly Host[],
+  options: DaemonOptions = {},
+): Promise<void> {
   const start = async (host: Host, index: number) => {
     await host.execOk(["mount", ...DISK]);
     const skewMs = (index - 1) * SKEW_MS;
@@ -15,7 +18,7 @@ export async function formManagers(hosts: readonly Host[]): Promise<void> {
       NODE_OPTIONS: `--import=${SKEWED_CLOCK}`,
       WEFT_TEST_SKEW_MS: String(skewMs),
     };
-    await host.startDaemon({ env });
+    await host.startDaemon({ ...options, env });
   };
   await Promise.all(hosts.map(start));
   const [first, ...others] = hosts as [Host, ...Host[]];
