@@ -17,12 +17,15 @@ const roots = [];
 for (const release of ["bookworm", "trixie"] as const) {
   const skip = whyNot() || (await releaseUnavailable(release));
   // A build needs the machine's network.
-  const root = skip ? undefined : await rootOf(release, { hasTestPrograms: true });
+  const root = skip ? undefined : await rootOf(release);
   roots.push({ release, skip, root });
 }
 for (const { release, skip, root } of roots) {
   describe(`the proxy of ${release}`, { skip: skip ?? false }, () => {
     before(enterEmptyNamespace);
+    describe("limits, size and clients", () => slowCases(root));
+    // ../proxy.test.ts runs the other cases with this machine's own release.
+    if (root === undefined) return;
     describe("requests", () => requestCases(root));
     describe("overtaken requests", () => overtakenCases(root));
     describe("spellings", () => spellingCases(root));
@@ -30,6 +33,5 @@ for (const { release, skip, root } of roots) {
     describe("options", () => optionCases(root));
     describe("entrances", () => entranceCases(root));
     describe("processes", () => processCases(root));
-    describe("limits, size and clients", () => slowCases(root));
   });
 }
