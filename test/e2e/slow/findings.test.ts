@@ -25,8 +25,6 @@ const LIMIT = ["--limit-memory", "16M"];
 
 /** A service's options, and a part of what `weft why` says about it. */
 const FAULTS: Readonly<Record<string, readonly [readonly string[], RegExp]>> = {
-  "wrong-port": [["-p", "8081:8080", "nginx"], /nothing listens on 8080\/tcp.* on 80\/tcp\n/],
-  "wrong-protocol": [["-p", "8082:80/udp", "nginx"], /nothing listens on 80\/udp.* on 80\/tcp\n/],
   "host-mode": [["-p", "mode=host,published=8083,target=81", "nginx"], /listens on 81\/tcp/],
   loopback: [["-p", "8084:80", ...check("true"), ...shell(serve("127.0.0.1:80"))], /127\.0\.0\.1/],
   hungry: [[...LIMIT, "busybox", "tail", "/dev/zero"], /memory limit/],
@@ -41,7 +39,6 @@ const FAULTS: Readonly<Record<string, readonly [readonly string[], RegExp]>> = {
     /bad login \*\*\*\n/,
   ],
   "no-command": [["busybox", "/nowhere"], /Correct the command/],
-  "no-mount": [[...bind("/nowhere"), "busybox"], /Create the mount's source/],
   "no-device": [[...bind("/dev/nowhere"), "busybox"], /the nodes with the device/],
   unlogged: [["--log-driver", "none", ...shell("exit 3")], /\b3\b/],
 };
@@ -66,13 +63,15 @@ describe("a node's findings", { skip: (await labUnavailable()) ?? false }, () =>
   });
   after(() => swarm?.[Symbol.asyncDispose]());
 
-  for (const [name, [args, pattern]] of Object.entries(FAULTS)) {
-    it(`name the fault ${name}`, async () => {
-      await create(name, ["--restart-condition", "none", ...args]);
-      await shows(name, pattern);
-      await swarm.remove(name);
-    });
-  }
+  describe("name the fault", { concurrency: true }, () => {
+    for (const [name, [args, pattern]] of Object.entries(FAULTS)) {
+      it(name, async () => {
+        await create(name, ["--restart-condition", "none", ...args]);
+        await shows(name, pattern);
+        await swarm.remove(name);
+      });
+    }
+  });
 
   it("end when a slow program listens, also after a restart of the daemon", async () => {
     const script = `until test -e /go; do sleep 1; done; ${serve("80")}`;

@@ -103,16 +103,17 @@ describe("stacks on Weft and on a Docker Swarm", {
     await both(["stack", "rm", "blog"]);
   });
 
-  for (const stack of ["edge", "agent", "templates", "jobs"]) {
+  for (const stack of ["edge", "agent", "templates"]) {
     it(`${stack}.yml runs the same programs`, async () => {
       await deploy(stack, [`${stack}.yml`]);
       await both(["stack", "rm", stack]);
     });
   }
 
-  it("a file from Windows is read as any other", async () => {
+  it("jobs.yml runs the same programs, also as Windows saves it", async () => {
     const text = readFileSync(join(FILES, "jobs.yml"), "utf8");
     await deploy("windows", ["-"], `\uFEFF${text.replaceAll("\n", "\r\n")}`);
+    await both(["stack", "rm", "windows"]);
   });
 });
 

@@ -173,7 +173,7 @@ export const MISTAKES: Readonly<Record<string, Mistake>> = {
   },
   protocol: {
     options: "-p 8084:80/udp nginx",
-    says: /nothing listens on 80\/udp/,
+    says: /nothing listens on 80\/udp.* on 80\/tcp/,
     proof: answers(8084),
   },
   constraint: {
