@@ -5,6 +5,7 @@ import { summarizeDrains } from "./drains/table.ts";
 import { summarizeFailures } from "./failures/table.ts";
 import { renderFloating } from "./floating/table.ts";
 import { renderHttps } from "./https/table.ts";
+import { renderIdle } from "./idle/table.ts";
 import { busyNotice, hardwareOf, type MachineReport } from "./machine.ts";
 import type { Part } from "./options.ts";
 import type { Report } from "./report.ts";
@@ -18,6 +19,7 @@ export const PAGE_TABLES = {
   swarm: ({ swarm }) => swarm && summarizeSwarm(swarm),
   encryption: ({ encryption }) => encryption && renderEncryption(encryption),
   control: ({ control }) => control && summarizeControl(control),
+  idle: ({ idle }) => idle && renderIdle(idle),
   starts: ({ starts }) => starts && renderStarts(starts),
   updates: ({ updates }) => updates && renderUpdates(updates),
   drains: ({ drains }) => drains && summarizeDrains(drains),
