@@ -6,7 +6,7 @@ import { Lab } from "../../src/lab/lab.ts";
 import { Cluster } from "../control/cluster.ts";
 import type { Progress } from "../progress.ts";
 import { type CPUTime, meterHosts } from "../starts/host-cpu.ts";
-import { addServices, type Written, writtenForCrash } from "./crash-writes.ts";
+import { addServices, mountRunDirectories, type Written, writtenForCrash } from "./crash-writes.ts";
 import { lineCost } from "./log-lines.ts";
 
 const SIZES = { lines: 200_000, crashes: 20, services: [5, 100] };
@@ -33,7 +33,11 @@ export async function benchCosts(
 ): Promise<CostsReport> {
   const sizes = options.isQuick ? SIZES_QUICK : SIZES;
   progress.part("Costs: one host with Weft and one with Docker Swarm");
-  await using lab = await Lab.create({ hosts: 2, clients: 0, images: ["busybox"] });
+  await using lab = await Lab.create({ hosts: 2, clients: 0, engine: false });
+  for (const host of lab.hosts) {
+    await mountRunDirectories(host);
+    await host.startEngineWith(["busybox"]);
+  }
   const onBoth = async <Value>(work: (cluster: Cluster) => Promise<Value>) => {
     const [swarm, weft] = await Promise.all([
       work(new Cluster("Docker Swarm", [lab.host(1)])),

@@ -20,6 +20,12 @@ export interface Written {
   readonly ownBytes: number;
 }
 
+/** A real host has /run in memory. A lab host's is a part of this machine's /run, which may be on a disk. */
+export async function mountRunDirectories(host: Host): Promise<void> {
+  for (const directory of ["/run/weft", "/run/docker", "/run/containerd"])
+    await host.execOk(["mount", "--mkdir", "-t", "tmpfs", "-o", "mode=755", "run", directory]);
+}
+
 /** Raises the number of services in whole stacks. Each service gets a running task and an ended one. */
 export async function addServices(cluster: Cluster, from: number, to: number): Promise<void> {
   const docker = (...args: string[]) => cluster.docker(cluster.manager, args);
