@@ -117,6 +117,12 @@ describe("the search", () => {
     assert.match(text, /a +60.0 min.*\nb +20.0 min.*\nlong +0.0 min +not run/);
   });
 
+  it("keeps a free core for a search that needs two", async () => {
+    const wide = searchOf("wide", ["2"], { cores: 2 });
+    const { starts } = await searched(6, searchOf("a", ["3"]), searchOf("b", ["2"]), wide);
+    assert.deepEqual(starts.slice(0, 4), ["a at 0", "b at 0", "wide at 3", "b at 5"]);
+  });
+
   it("cuts a case off at its end, which is neither a finding nor a pass", async () => {
     const { hasPassed, minutes, text } = await searched(10, searchOf("a", ["11"]));
     assert.deepEqual([hasPassed, minutes], [false, 10]);

@@ -7,22 +7,25 @@ export interface Needs {
   readonly lock?: string;
 }
 
-/** Starts the first waiting job that fits, again and again. Resolves when no job runs or waits. */
+/**
+ * Starts the first waiting job whose lock is free, again and again. Resolves when no job runs or waits.
+ * No job passes one that waits for cores. Otherwise small jobs would take each core that becomes free.
+ */
 export async function runJobs<Job extends Needs>(
   cores: number,
   waiting: () => readonly Job[],
   run: (job: Job) => Promise<void>,
 ): Promise<void> {
   const running = new Map<Promise<unknown>, Job>();
+  const isUnlocked = ({ lock }: Job) =>
+    lock === undefined || running.values().every((other) => other.lock !== lock);
   const fits = (job: Job) => {
-    const others = [...running.values()];
-    const needed = [job, ...others].reduce((sum, each) => sum + (each.cores ?? 1), 0);
-    const isLocked = job.lock !== undefined && others.some(({ lock }) => lock === job.lock);
-    return others.length === 0 || (needed <= cores && !isLocked);
+    const needed = [job, ...running.values()].reduce((sum, each) => sum + (each.cores ?? 1), 0);
+    return running.size === 0 || needed <= cores;
   };
   for (;;) {
-    const job = waiting().find(fits);
-    if (job !== undefined) {
+    const job = waiting().find(isUnlocked);
+    if (job !== undefined && fits(job)) {
       const ended: Promise<unknown> = run(job).then(() => running.delete(ended));
       running.set(ended, job);
     } else if (running.size > 0) await Promise.race(running.keys());

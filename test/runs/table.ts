@@ -124,7 +124,8 @@ export const SEARCHES: readonly Search[] = [
   {
     name: "soak",
     ...WITH_HOSTS,
-    share: 4,
+    cores: 2,
+    share: 2,
     minutes: { min: 15, max: 60 },
     cases: newSeed,
     // The operations end the run, so a replay on a slower machine reaches the same ones.
@@ -140,6 +141,7 @@ export const SEARCHES: readonly Search[] = [
   {
     name: "wear",
     ...WITH_HOSTS,
+    cores: 2,
     share: 1,
     minutes: { min: 65, max: 180 },
     cases: () => [[]],
