@@ -43,8 +43,11 @@ export interface SoakInit {
 }
 
 const REPLICAS = 3;
-/** The part `stacks` has one service under this light load, which shows the harm of its operations. */
-const LIGHT_LOAD = { pace: 30, timeoutMs: 60_000 };
+/**
+ * The full load can take a whole core, which the hosts need for the stacks. The part `stacks` has one service under a light
+ * load, which shows the harm of its operations.
+ */
+const LOAD_OF = { services: {}, all: { pace: 8 }, stacks: { pace: 30, timeoutMs: 60_000 } };
 /** The soak gives up when this many operations in a row are not selected. */
 const SKIPPED_MAX = 10_000;
 
@@ -73,7 +76,7 @@ export async function soak(
   const features = commit === undefined ? ALL_FEATURES : await featuresOf(commit);
   const lifeInit = { random: fork(random), patienceMs, slowness, features };
   await using life = hasStacks ? await Life.prepare(cluster, lifeInit) : undefined;
-  await using loads = await Loads.start(cluster, hasServices ? {} : LIGHT_LOAD);
+  await using loads = await Loads.start(cluster, LOAD_OF[part]);
   const results: SoakResult[] = [];
   const run = async (operation: Operation) => {
     const checked = life?.checked(operation) ?? operation;
