@@ -198,6 +198,18 @@ test("a partition of any length heals within seconds", () => {
   });
 });
 
+test("a member of a large cluster returns with its first probes after a short cut", () => {
+  forSeeds(25, (seed) => {
+    const cluster = settled({ seed, nodes: 20 });
+    cluster.partition((node) => Number(node === "n5"));
+    cluster.run(5_000);
+    assert.equal(cluster.viewOf("n1", "n5")?.state, "dead");
+    cluster.partition(undefined);
+    cluster.run(2_000);
+    assert.equal(cluster.viewOf("n1", "n5")?.state, "alive");
+  });
+});
+
 test("fifty members join at once through one, and all know each other", () => {
   forSeeds(1, (seed) => {
     const cluster = new SimulatedGossip({ seed, nodes: 50, timings: lan, loss: 0.02 });

@@ -15,7 +15,7 @@ const LATE = 0.05;
 const PINGED_SILENCES_MAX = 2 + LATE;
 
 /** Whether members are probed after silences. */
-function hasFewMembers({ ring }: SwimState): boolean {
+export function hasFewMembers({ ring }: SwimState): boolean {
   return ring.length <= FEW_MAX;
 }
 

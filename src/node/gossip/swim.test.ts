@@ -378,3 +378,16 @@ test("for any events, a step changes no earlier state, and a member sees itself 
     { numRuns: 150 },
   );
 });
+
+test("in a large cluster, a ping starts an exchange only if its sender counts as dead", () => {
+  const member = new Member("n2", "n3", "n4", "n5", "n6");
+  const startsExchange = (sender: string) =>
+    member
+      .hear(sender, { kind: "ping", sequence: 1, node: "n1" })
+      .some(({ kind }) => kind === "pushPull");
+  const dead = (node: string): Message => ({ kind: "dead", node, incarnation: 1, from: "n3" });
+  // n3 leaves, the host of n4 joins again as n7, and n9 is unknown.
+  member.hear("n3", dead("n2"), dead("n3"), dead("n4"));
+  member.hear("n4", { kind: "alive", ...describe("n7"), address: addressOf("n4") });
+  assert.deepEqual(["n2", "n3", "n4", "n5", "n9"].filter(startsExchange), ["n2"]);
+});

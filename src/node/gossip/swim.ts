@@ -4,7 +4,7 @@
  */
 import { unreachable } from "../../base/assert.ts";
 import { type Random, randomBelow } from "../../base/random.ts";
-import { type Address, addressText } from "./address.ts";
+import { type Address, addressText, sameAddress } from "./address.ts";
 import { EMPTY_QUEUE, hasBroadcast, isEmpty } from "./broadcast-queue.ts";
 import { Draft } from "./draft.ts";
 import { leave, receiveAlive, receiveDead, receiveState, receiveSuspect } from "./membership.ts";
@@ -18,6 +18,7 @@ import {
   receivePing,
   receivePingReq,
 } from "./probe.ts";
+import { hasFewMembers } from "./probe-schedule.ts";
 import { notifiesSuspectAt, remainingSuspicionTime } from "./suspicion.ts";
 import {
   isLive,
@@ -116,7 +117,8 @@ function handle(draft: Draft, event: SwimEvent): void {
 function received(draft: Draft, message: Message, from: Address): void {
   switch (message.kind) {
     case "ping":
-      return receivePing(draft, message.sequence, message.node, from);
+      receivePing(draft, message.sequence, message.node, from);
+      return reconnectIfDead(draft, from);
     case "pingReq":
       return receivePingReq(draft, message, from);
     case "ack":
@@ -253,6 +255,20 @@ function reconnectTick(draft: Draft): void {
   if (lost.length === 0 || draft.random.next() >= lost.length / live) return;
   const to = lost[randomBelow(draft.random, lost.length)];
   if (to !== undefined) exchange(draft, to, true);
+}
+
+/**
+ * A member that was cut off has missed the news of its death. In a small cluster it has lost all others meanwhile, and
+ * reconnects by itself. In a large one it only continues its probes.
+ */
+function reconnectIfDead(draft: Draft, sender: Address): void {
+  if (hasFewMembers(draft.state)) return;
+  const known = [...draft.state.members.values()].filter(({ address }) =>
+    sameAddress(address, sender),
+  );
+  // A host that has joined again has a dead member and a live one.
+  if (known.some(isLive) || !known.some(({ state }) => state === "dead")) return;
+  exchange(draft, sender, true);
 }
 
 function sweepTick(draft: Draft): void {
