@@ -92,14 +92,13 @@ const onKernel = ([kernel, ...files]: readonly string[]) => [
 ];
 
 /**
- * On two cores, the parts that need both come first. Then the packages take one core, and the kernels the other. The short
+ * On two cores, the soak comes first and gets both. Then the packages take one core, and the kernels the other. The short
  * parts fill the gap at the end. Builds of packages share dist/ and their downloads, so they take turns.
  */
 export const RELEASE_CHECK: readonly Part[] = [
   { name: "soak", cores: 2, argv: [...NODE, "test/soak/main.ts", "--seed=1", "--minutes=10"] },
   {
     name: "machines",
-    cores: 2,
     lock: "packages",
     argv: ["env", "WEFT_LAB_PATIENCE=10", ...TEST, ...filesOf(OTHER_SUITES.machines)],
   },
@@ -143,7 +142,8 @@ export const SEARCHES: readonly Search[] = [
     ...WITH_HOSTS,
     cores: 2,
     share: 1,
-    minutes: { min: 65, max: 180 },
+    // It can take 90 minutes. A search of two hours would have no time for the other parts.
+    minutes: { min: 110, max: 180 },
     cases: () => [[]],
     argv: (options) => [...NODE, "bench/wear/main.ts", ...options],
   },
