@@ -8,7 +8,7 @@ import { REPOSITORY } from "../../src/lab/directories.ts";
 import type { Engines } from "../../src/lab/engines.ts";
 import { LabError } from "../../src/lab/errors.ts";
 import { chance, fork } from "../sim/cluster/world/chance.ts";
-import { EarlierVersion, PREVIOUS_RELEASE } from "../support/earlier-version.ts";
+import { EarlierVersion, previousProgram } from "../support/earlier-version.ts";
 import type { Fault } from "./checks/fault.ts";
 import { harmFaults } from "./checks/harm.ts";
 import { PRESENT, SERVICES, SoakCluster } from "./cluster.ts";
@@ -56,9 +56,9 @@ export async function soak(
   say: (lines: readonly string[]) => void,
 ): Promise<readonly SoakResult[]> {
   const { seed, part, ipv6, commit, managers, patienceMs, slowness } = init;
-  await using release = await EarlierVersion.extract(commit ?? PREVIOUS_RELEASE);
+  await using release = commit === undefined ? undefined : await EarlierVersion.extract(commit);
   const [program, neighbour] =
-    commit === undefined ? [PRESENT, release.program] : [release.program, PRESENT];
+    release === undefined ? [PRESENT, await previousProgram()] : [release.program, PRESENT];
   const [hasStacks, hasServices] = [part !== "services", part !== "stacks"];
   // The manual advises a longer election timeout for slow managers. Weft accepts up to 10 s.
   const electionSeconds = Math.min(Math.ceil(slowness / 4), 10);

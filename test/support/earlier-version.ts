@@ -1,8 +1,9 @@
 /** An earlier version of Weft from the repository's history, in a directory of its own. */
 import { execFile } from "node:child_process";
-import { mkdir, mkdtemp, readdir, rm, symlink } from "node:fs/promises";
+import { existsSync } from "node:fs";
+import { mkdir, mkdtemp, readdir, rename, rm, symlink } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import { REPOSITORY } from "../../src/lab/directories.ts";
 import type { Swarm } from "./swarm.ts";
@@ -43,12 +44,7 @@ export class EarlierVersion implements AsyncDisposable {
   /** `more`: directories besides the program's. */
   static async extract(commit: string, ...more: readonly string[]): Promise<EarlierVersion> {
     const directory = await mkdtemp(join(tmpdir(), "weft-earlier-"));
-    const archive = join(directory, "archive.tar");
-    const paths = ["bin", "src", "package.json", ...more];
-    await execute("git", ["-C", REPOSITORY, "archive", "-o", archive, commit, ...paths]);
-    await execute("tar", ["-C", directory, "-xf", archive]);
-    await rm(archive);
-    await linkPackages(directory);
+    await unpack(commit, directory, more);
     return new EarlierVersion(directory);
   }
 
@@ -63,6 +59,39 @@ export class EarlierVersion implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await rm(this.#directory, { recursive: true, force: true });
   }
+}
+
+/**
+ * The path of the previous release's `weft`. Each start from the sources would cost seconds, so the first test compiles it for
+ * all others.
+ */
+export async function previousProgram(): Promise<string> {
+  const directory = join(REPOSITORY, ".weft-lab", `release-${PREVIOUS_RELEASE}`);
+  const program = join(directory, "bin/weft");
+  if (existsSync(program)) return program;
+  const fresh = `${directory}.${process.pid}`;
+  await mkdir(fresh, { recursive: true });
+  try {
+    await unpack(PREVIOUS_RELEASE, fresh, ["scripts", "tsconfig.json"]);
+    // The program must not report the commit of the surrounding checkout as its own.
+    const env = { ...process.env, GIT_CEILING_DIRECTORIES: dirname(fresh) };
+    await execute(process.execPath, [join(fresh, "scripts/build.ts")], { env });
+    await rename(fresh, directory);
+  } catch (error) {
+    await rm(fresh, { recursive: true });
+    // Another test may have been faster.
+    if (!existsSync(program)) throw error;
+  }
+  return program;
+}
+
+async function unpack(commit: string, directory: string, more: readonly string[]): Promise<void> {
+  const archive = join(directory, "archive.tar");
+  const paths = ["bin", "src", "package.json", ...more];
+  await execute("git", ["-C", REPOSITORY, "archive", "-o", archive, commit, ...paths]);
+  await execute("tar", ["-C", directory, "-xf", archive]);
+  await rm(archive);
+  await linkPackages(directory);
 }
 
 /** Earlier versions run on this process' Node.js. They look for it in a package of npm's. */

@@ -14,7 +14,11 @@ import { until } from "../../../src/lab/until.ts";
 import { LEGO_DIRECTORY } from "../../../src/manager/acme/lego.ts";
 import { BINDING } from "../../../src/manager/acme/testing/pebble-files.ts";
 import { DAY_MS, TestAuthority } from "../../../src/manager/acme/testing/test-authority.ts";
-import { EarlierVersion, PREVIOUS_RELEASE } from "../../support/earlier-version.ts";
+import {
+  EarlierVersion,
+  PREVIOUS_RELEASE,
+  previousProgram,
+} from "../../support/earlier-version.ts";
 import { startKnot, TSIG_SECRET } from "../../support/knot.ts";
 import { Guide } from "../../support/manual/guide.ts";
 import { type Pebble, startIssuer, startPebble } from "../../support/pebble.ts";
@@ -257,8 +261,8 @@ describe("certificates of host names", { skip }, () => {
     await sh(
       "echo A=1 | weft secret set dns -; weft acme dns unused.test --provider rfc2136 --secret dns",
     );
-    await using previous = await EarlierVersion.extract(PREVIOUS_RELEASE);
-    await swarm.manager.replaceDaemon(previous.program);
+    const previous = await previousProgram();
+    await swarm.manager.replaceDaemon(previous);
     await swarm.allReady();
     await served(SHOP, first);
     assert.equal(await sh("docker secret ls --format {{.Name}} | sort"), "dns\nown\n");
@@ -316,9 +320,9 @@ describe("certificates of host names", { skip }, () => {
   });
 
   it("those names stay valid through a return to the previous release", async () => {
-    await using previous = await EarlierVersion.extract(PREVIOUS_RELEASE);
+    const previous = await previousProgram();
     await staysValid(PRIVATE, async () => {
-      await leader.replaceDaemon(previous.program);
+      await leader.replaceDaemon(previous);
       await swarm.allReady();
       await leader.replaceDaemon(WEFT);
       await shows("weft acme status", /^private\S+ +shop +\*\.example\.com /m);

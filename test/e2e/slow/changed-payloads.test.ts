@@ -6,7 +6,11 @@ import { REPOSITORY } from "../../../src/lab/directories.ts";
 import { DOCKER_CLIS } from "../../../src/lab/docker-clis.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
-import { EarlierVersion, PREVIOUS_RELEASE } from "../../support/earlier-version.ts";
+import {
+  EarlierVersion,
+  PREVIOUS_RELEASE,
+  previousProgram,
+} from "../../support/earlier-version.ts";
 import { exampleCommands, exampleFile } from "../../support/manual/examples.ts";
 import { Swarm, weft } from "../../support/swarm.ts";
 
@@ -134,7 +138,7 @@ describe("changed configs and secrets", { skip }, () => {
   });
 
   /** Gives all hosts this version, and checks that the service's next task gets the old key. */
-  async function returnTo({ program }: EarlierVersion): Promise<void> {
+  async function returnTo(program: string): Promise<void> {
     const task = await reading("other", "Sale", "first key");
     for (const host of swarm.hosts) await host.replaceDaemon(program);
     await swarm.allReady();
@@ -145,7 +149,7 @@ describe("changed configs and secrets", { skip }, () => {
 
   it("the previous release lists each name once, and gives new tasks an old version", async () => {
     await sh("docker service rollback -d other");
-    await using previous = await EarlierVersion.extract(PREVIOUS_RELEASE);
+    const previous = await previousProgram();
     await returnTo(previous);
     assert.equal(await sh("docker secret ls --format {{.Name}}"), "cafe_key\n");
     for (const host of swarm.hosts) await host.replaceDaemon(WEFT);

@@ -10,7 +10,11 @@ import { httpGet, tryGet, untilAnswered } from "../../../src/lab/http-get.ts";
 import { startLoad } from "../../../src/lab/load.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
-import { EarlierVersion, PREVIOUS_RELEASE } from "../../support/earlier-version.ts";
+import {
+  EarlierVersion,
+  PREVIOUS_RELEASE,
+  previousProgram,
+} from "../../support/earlier-version.ts";
 import { moveFloating } from "../../support/floating-move.ts";
 import { whileCutOff } from "../../support/half-dead.ts";
 import { exampleCommands } from "../../support/manual/examples.ts";
@@ -232,11 +236,11 @@ describe("a floating address", { skip }, () => {
   });
 
   it("moves from and to a node of the previous release", async () => {
-    await using previous = await EarlierVersion.extract(PREVIOUS_RELEASE);
+    const previous = await previousProgram();
     const n2 = swarm.host(2);
     for (const address of [IPV4, IPV6]) await moveTo(n2, address);
     const logged = n2.daemonLog().length;
-    await n2.replaceDaemon(previous.program);
+    await n2.replaceDaemon(previous);
     await swarm.allReady();
     const kept = await askKeeper(n2, "/addresses");
     for (const address of [IPV4, IPV6]) assert.ok(kept.includes(`"${address}"`), kept);

@@ -11,7 +11,11 @@ import { Lab } from "../../../src/lab/lab.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
 import { findEtcd } from "../../../src/manager/etcd/etcd-program.ts";
-import { EarlierVersion, PREVIOUS_RELEASE } from "../../support/earlier-version.ts";
+import {
+  EarlierVersion,
+  PREVIOUS_RELEASE,
+  previousProgram,
+} from "../../support/earlier-version.ts";
 import { unharmed } from "../../support/load.ts";
 import { allReachable, managerStatuses } from "../../support/manager-status.ts";
 import { formManagers } from "../../support/skewed-managers.ts";
@@ -28,21 +32,26 @@ const PAUSE_MS = 25;
 test("an upgrade and a return of managers fail no request and no write, and two releases elect a leader", {
   skip: (await labUnavailable()) ?? (await EarlierVersion.unavailable(PREVIOUS_RELEASE)) ?? false,
 }, async (context) => {
-  await using previous = await EarlierVersion.extract(PREVIOUS_RELEASE);
+  const previous = await previousProgram();
   await using swarm = new Swarm(await Lab.create({ hosts: 3, clients: 1, images: ["nginx"] }));
-  await formManagers(swarm.hosts, { program: previous.program, flags: ["--etcd", findEtcd()] });
+  await formManagers(swarm.hosts, { program: previous, flags: ["--etcd", findEtcd()] });
   await swarm.create("web", "--replicas", "2", "--publish", `${PORT}:80`, "nginx");
   await swarm.answering(PORT);
   const urls = swarm.hosts.map(({ ip }) => `http://${ip}:${PORT}/`);
   const gaps: number[] = [];
+  let returned: Host | undefined;
   await unharmed([swarm.client()], urls, async () => {
     for (const host of swarm.hosts) gaps.push(await replaced(host, PRESENT, swarm.hosts));
-    gaps.push(await replaced(await leaderOf(swarm), previous.program, swarm.hosts));
+    returned = await leaderOf(swarm);
+    gaps.push(await replaced(returned, previous, swarm.hosts));
   });
   context.diagnostic(`writes waited for ${gaps.join(", ")} ms`);
   assert.ok(Math.max(...gaps) < GAP_MS_MAX, `writes waited for ${gaps.join(", ")} ms`);
-  // The manager that has returned gave up the lead. So the two survivors have different releases.
+  // The two survivors must have different releases. A manager gives up the lead when it stops.
+  if (returned === (await leaderOf(swarm))) await returned.restartDaemon();
+  await allReachable(swarm.manager);
   const lost = await leaderOf(swarm);
+  assert.notEqual(lost.name, returned?.name);
   await lost.crash();
   for (const host of swarm.hosts.filter((each) => each !== lost)) {
     const write = () => host.dockerOk(["node", "update", "--label-add", "elected=yes", host.name]);

@@ -9,7 +9,11 @@ import { REPOSITORY } from "../../../src/lab/directories.ts";
 import { dnsQuery } from "../../../src/lab/dns-query.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
-import { EarlierVersion, PREVIOUS_RELEASE } from "../../support/earlier-version.ts";
+import {
+  EarlierVersion,
+  PREVIOUS_RELEASE,
+  previousProgram,
+} from "../../support/earlier-version.ts";
 import { Swarm, weft } from "../../support/swarm.ts";
 
 const MANUAL = readFileSync(join(REPOSITORY, "docs/guides/floating-address.md"), "utf8");
@@ -86,7 +90,7 @@ describe("one port at several addresses", { skip }, () => {
   });
 
   it("sends no client to the other service when a worker and the manager return to the previous release", async () => {
-    await using previous = await EarlierVersion.extract(PREVIOUS_RELEASE);
+    const previous = await previousProgram();
     const [n1, n2] = [swarm.host(1), swarm.host(2)];
     await swarm.docker(
       "service",
@@ -98,7 +102,7 @@ describe("one port at several addresses", { skip }, () => {
     );
     await answers(n2.ip, "outer");
     assert.match(await n2.execOk(["ss", "-Hlnu", "sport = :53"]), new RegExp(` ${n2.ip}:53 `));
-    for (const program of [previous.program, WEFT]) {
+    for (const program of [previous, WEFT]) {
       for (const host of [n2, n1]) {
         await host.replaceDaemon(program);
         await swarm.allReady();

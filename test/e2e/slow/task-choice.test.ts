@@ -7,7 +7,11 @@ import { REPOSITORY } from "../../../src/lab/directories.ts";
 import type { Host } from "../../../src/lab/host.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
-import { EarlierVersion, PREVIOUS_RELEASE } from "../../support/earlier-version.ts";
+import {
+  EarlierVersion,
+  PREVIOUS_RELEASE,
+  previousProgram,
+} from "../../support/earlier-version.ts";
 import { unharmed } from "../../support/load.ts";
 import { Guide } from "../../support/manual/guide.ts";
 import { probe } from "../../support/probing.ts";
@@ -166,9 +170,9 @@ describe("the choice of a task", { skip }, () => {
     const [client = assert.fail()] = await swarm.create("client", ...there, ...sleep);
     await swarm.meshApplied();
     assert.equal((await virtualIPAnswers(client)).size, 1);
-    await using previous = await EarlierVersion.extract(PREVIOUS_RELEASE);
+    const previous = await previousProgram();
     const host = swarm.host(3);
-    await host.replaceDaemon(previous.program);
+    await host.replaceDaemon(previous);
     await untilSlotsThrough(host);
     await host.replaceDaemon(join(REPOSITORY, "bin/weft"));
     await untilSlotsThrough(host);

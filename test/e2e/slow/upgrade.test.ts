@@ -15,6 +15,7 @@ import {
   createProtected,
   EarlierVersion,
   PREVIOUS_RELEASE,
+  previousProgram,
 } from "../../support/earlier-version.ts";
 import { unharmed } from "../../support/load.ts";
 import { type RunningTask, Swarm } from "../../support/swarm.ts";
@@ -29,10 +30,9 @@ const KEEPS_NAMES = ["busybox", "sh", "-c", "hostname >>/data/names; exec sleep 
 test("a cluster is upgraded and downgraded without a lost request, object or file", {
   skip,
 }, async () => {
-  await using previous = await EarlierVersion.extract(PREVIOUS_RELEASE);
+  const program = await previousProgram();
   const images = ["nginx", "busybox"] as const;
   await using swarm = new Swarm(await Lab.create({ hosts: 2, clients: 1, images }));
-  const { program } = previous;
   await Promise.all(swarm.hosts.map((host) => host.startDaemon({ program })));
   await swarm.form();
   const urls = await createServices(swarm);
