@@ -27,7 +27,7 @@ mountpoint -q /sys/fs/cgroup || mount -t cgroup2 cgroup2 /sys/fs/cgroup
 ip link set lo up
 # V8's threads crash the process in the emulator.
 export NODE_COMPILE_CACHE=/tmp/compiled GOGC=400 NODE_OPTIONS=--v8-pool-size=0
-# The clock of a guest that counts instructions is as slow as its processor.
+# All hosts of a test share one slow processor.
 [ -n "$counting" ] || export WEFT_LAB_PATIENCE=10
 cd "$root" || exit
 cp -RP --remove-destination "$work/bundles/links/test" .

@@ -1,7 +1,7 @@
 #!/bin/bash
 # run.sh [FILE…]: runs tests on the kernels of Debian 11, 12 and 13. KERNELS=trixie names one.
 # Debian 11's kernel comes with its own nftables, iproute2 and conntrack. They are older than those of all supported hosts.
-# QEMU uses KVM if it can, and otherwise emulates the processor. A test then takes ten times as long, and tests of small costs fail.
+# QEMU uses KVM if it can, and otherwise emulates the processor. A test then takes ten to fifty times as long.
 # The guest sees this machine's files and cannot change them.
 # With COUNTING=1, a nanosecond in the guest is one instruction of its only processor, and idle time is skipped. So a
 # program's cost there does not depend on this machine's load.
@@ -62,11 +62,15 @@ run_on() {
   # and clears no new buffers. Programs keep their addresses, so the emulator translates them only once.
   local processor=(-cpu Westmere) options="mitigations=off init_on_alloc=0 norandmaps no_timer_check tsc=reliable"
   # QEMU takes the first accelerator that starts. Only the emulator can count instructions.
-  local kvm=(-accel kvm)
+  local kvm=()
   if [ -n "${COUNTING:-}" ]; then
-    kvm=()
     processor=(-cpu "Haswell-noTSX,-pcid,-x2apic,-tsc-deadline,-invpcid" -icount "shift=0,sleep=off" -rtc clock=vm)
     options=""
+  elif [ -e /dev/kvm ]; then
+    kvm=(-accel kvm)
+  else
+    # By a real clock, emulated programs would miss their own time limits. Idle time passes as usual.
+    processor+=(-icount shift=0 -rtc clock=vm)
   fi
   # The kernel's command line is too short for all names.
   echo "$files" >files.txt

@@ -11,6 +11,8 @@ import threading
 import time
 
 TIMEOUT_S = 120
+# Without pauses, a load would take an emulator's only processor.
+PAUSE_S = 0.02
 END = b"."
 
 
@@ -49,6 +51,7 @@ def load(host, port, seconds):
         try:
             ask(host, port)
             answered += 1
+            time.sleep(PAUSE_S)
         except OSError as error:
             failure = f" {error}"
     return f"{answered}{failure}"
