@@ -16,27 +16,26 @@ import { Swarm } from "../support/swarm.ts";
 import { encryptedIngress, encryptedNetwork } from "./encrypted-networks.ts";
 import { networksOfTheHosts } from "./host-networks.ts";
 import { diagnosed, HEALTHY } from "./members.ts";
-import { missingModules } from "./missing-modules.ts";
+import { hideModules, missingModules, showModules } from "./missing-modules.ts";
 import { publishedSCTP } from "./sctp-services.ts";
 
 const PORT = 8080;
-/** An emulated host may need more than the five seconds of one attempt to open its first TLS connection. */
-const JOIN_ATTEMPTS = 5;
 const skip = (await labUnavailable()) ?? false;
 
 describe("a cluster on this kernel", { skip }, () => {
   let swarm: Swarm;
 
   before(async () => {
+    hideModules();
     swarm = new Swarm(await Lab.create({ hosts: 2, engine: false }));
     for (const host of swarm.hosts) {
-      // One after the other: an emulated Engine needs both processors to start in time.
       await host.startEngineWith(["nginx", "busybox"]);
       await startKeeper(host);
       await host.startDaemon();
     }
-    await swarm.form("IPv4", JOIN_ATTEMPTS);
+    await swarm.form();
   });
+  after(showModules);
   after(async () => await swarm?.[Symbol.asyncDispose]());
 
   test("hosts without WireGuard and SCTP name what is missing, until they have it", (context) =>

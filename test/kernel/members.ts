@@ -1,6 +1,5 @@
 /** What the parts of cluster.test.ts share. */
 import assert from "node:assert/strict";
-import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Host } from "../../src/lab/host.ts";
 import type { Place } from "../../src/lab/place.ts";
@@ -16,22 +15,6 @@ export const HEALTHY = /, 0 fail\n/;
 
 /** Part of everything that the tests send and that an observer must not read. */
 export const TEXT = "READABLE";
-
-/** Keeps the kernel from loading these modules until the end of `work`. Returns false if it has one already. */
-export async function withoutModules(
-  modules: readonly string[],
-  work: () => Promise<void>,
-): Promise<boolean> {
-  if (modules.some((name) => existsSync(`/sys/module/${name}`))) return false;
-  const file = "/etc/modprobe.d/weft-test.conf";
-  writeFileSync(file, modules.map((name) => `install ${name} /bin/false\n`).join(""));
-  try {
-    await work();
-  } finally {
-    rmSync(file);
-  }
-  return true;
-}
 
 /** The tasks of a global service on the first and the second host. */
 export async function tasksOnBoth(

@@ -72,11 +72,12 @@ export const KERNEL_FILES = ["netns", "netns/slow", "netns/extended", "kernel"]
 
 /** These load the rules and programs that a kernel may refuse, or need modules that CI's kernel may lack. */
 const KERNEL_FILES_OF_RELEASE = [
+  // It needs a kernel that has not loaded WireGuard and SCTP yet.
+  "test/kernel/cluster.test.ts",
   "test/netns/datapath-connections.test.ts",
   "test/netns/offload-packets.test.ts",
   "test/netns/extended/encryption.test.ts",
   "test/netns/extended/sctp-sockets.test.ts",
-  "test/kernel/cluster.test.ts",
 ];
 
 const NODE = ["node", "--disable-warning=ExperimentalWarning"];
