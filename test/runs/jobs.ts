@@ -18,7 +18,7 @@ export async function runJobs<Job extends Needs>(
 ): Promise<void> {
   const running = new Map<Promise<unknown>, Job>();
   const isUnlocked = ({ lock }: Job) =>
-    lock === undefined || running.values().every((other) => other.lock !== lock);
+    lock === undefined || [...running.values()].every((other) => other.lock !== lock);
   const fits = (job: Job) => {
     const needed = [job, ...running.values()].reduce((sum, each) => sum + (each.cores ?? 1), 0);
     return running.size === 0 || needed <= cores;
