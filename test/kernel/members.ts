@@ -1,4 +1,4 @@
-/** What the parts of cluster.test.ts share. */
+/** Helpers for the parts of cluster.test.ts. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import type { Host } from "../../src/lab/host.ts";

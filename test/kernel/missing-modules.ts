@@ -1,4 +1,4 @@
-/** What users see of a kernel without WireGuard and SCTP. The services that it creates stay for the next tests. */
+/** Tests the messages of a host without WireGuard and SCTP. The services stay for the next tests. */
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import type { TestContext } from "node:test";
 import { until } from "../../src/lab/until.ts";
