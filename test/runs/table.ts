@@ -93,10 +93,10 @@ const onKernel = ([kernel, ...files]: readonly string[]) => [
   ...files,
 ];
 
-/**
- * On two cores, the soak comes first and gets both. Then the packages take one core, and the kernels the other. The short
- * parts fill the gap at the end. Builds of packages share dist/ and their downloads, so they take turns.
- */
+/** Their builds share dist/ or the downloads of etcd with that of `machines`, so they take turns. */
+const FULL_BUILDS = ["test/release/debian.test.ts", "test/release/release-files.test.ts"];
+
+/** On two cores, the soak comes first and gets both. The short parts fill the gap at the end. */
 export const RELEASE_CHECK: readonly Part[] = [
   { name: "soak", cores: 2, argv: [...NODE, "test/soak/main.ts", "--seed=1", "--minutes=10"] },
   {
@@ -106,7 +106,7 @@ export const RELEASE_CHECK: readonly Part[] = [
   },
   ...filesOf(OTHER_SUITES.release).map((file) => ({
     name: `release/${basename(file, ".test.ts")}`,
-    lock: "packages",
+    ...(FULL_BUILDS.includes(file) && { lock: "packages" }),
     argv: [...TEST, file],
   })),
   ...KERNELS.map((kernel) => ({
