@@ -3,11 +3,10 @@
  * return under requests, and removal. Debian's rpm runs the package's scripts. `make release-check` runs this.
  */
 import assert from "node:assert/strict";
-import { globSync, mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { REPOSITORY } from "../../src/lab/directories.ts";
 import { imageArchive } from "../../src/lab/images.ts";
 import { Lab } from "../../src/lab/lab.ts";
 import { run, runOk } from "../../src/lab/process.ts";
@@ -16,13 +15,10 @@ import { labUnavailable } from "../../src/lab/requirements.ts";
 import { until } from "../../src/lab/until.ts";
 import { unharmed } from "../support/load.ts";
 import { BootedHost } from "./booted-host.ts";
+import { buildDraft, type Draft } from "./draft-packages.ts";
 
-const BUILD_MS = 600_000;
 const DOCKER = ["docker", "-H", "unix:///run/weft.sock"];
 const TOOLS = ["docker.io", "nftables", "conntrack", "iptables", "iputils-ping"];
-/** The same program under two versions, by the time of the build. */
-const BUILDS = { earlier: "1700000000", later: "1700000001" };
-type Build = keyof typeof BUILDS;
 
 /** Shell commands for a host that has the package's file as $1. */
 const FORMATS = {
@@ -45,11 +41,10 @@ describe("Weft's rpm and tarball", { skip: skip ?? false }, () => {
   const work = mkdtempSync(join(tmpdir(), "weft-formats-"));
   let lab: Lab;
   let hosts: Record<Format, BootedHost>;
-  const fileOf = (format: string, build: Build) =>
-    globSync(join(work, format, build, "weft*"))[0] ?? assert.fail();
+  const fileOf = (format: string, build: Draft) => buildDraft(work, format, build);
   const shell = (format: Format, script: string, ...args: readonly string[]) =>
     hosts[format].runOk(["sh", "-c", script, "sh", ...args]);
-  const install = (format: Format, build: Build) =>
+  const install = (format: Format, build: Draft) =>
     shell(format, FORMATS[format].install, `/root/${build}`);
   const docker = (...args: readonly string[]) => hosts.rpm.runOk([...DOCKER, ...args]);
   const daemonOf = (format: Format) => shell(format, "systemctl show -P MainPID weft");
@@ -59,20 +54,7 @@ describe("Weft's rpm and tarball", { skip: skip ?? false }, () => {
     return until(async () => (await look())?.length === 2, { what, timeoutMs: 60_000 });
   };
 
-  async function buildPackage(directory: string, build: Build): Promise<void> {
-    const script = join(REPOSITORY, "packaging", directory, "build.sh");
-    const env = {
-      WEFT_DEB_DRAFT: "1",
-      WEFT_ETCD: join(REPOSITORY, ".weft-lab/etcd"),
-      SOURCE_DATE_EPOCH: BUILDS[build],
-    };
-    await runOk([script, join(work, directory, build), "amd64"], { env, timeoutMs: BUILD_MS });
-  }
-
   before(async () => {
-    await buildPackage("debian", "earlier");
-    for (const format of ALL)
-      for (const build of ["earlier", "later"] as const) await buildPackage(format, build);
     const releases = ["bookworm"] as const;
     lab = await Lab.create({ hosts: 2, clients: 1, engine: false, releases, isFresh: true });
     hosts = {
@@ -81,7 +63,7 @@ describe("Weft's rpm and tarball", { skip: skip ?? false }, () => {
     };
     for (const format of ALL)
       for (const build of ["earlier", "later"] as const)
-        await hosts[format].copy(fileOf(format, build), `/root/${build}`);
+        await hosts[format].copy(await fileOf(format, build), `/root/${build}`);
   });
   after(async () => {
     await lab?.[Symbol.asyncDispose]();
@@ -90,7 +72,7 @@ describe("Weft's rpm and tarball", { skip: skip ?? false }, () => {
 
   it("have the files of the Debian package", async () => {
     const filesOf = async (script: string, format: string) => {
-      const listing = await runOk(["sh", "-c", script, "sh", fileOf(format, "earlier")]);
+      const listing = await runOk(["sh", "-c", script, "sh", await fileOf(format, "earlier")]);
       const paths = listing.trim().split("\n");
       return paths.map((path) => path.replace(/zsh\/[^/]+/, "zsh")).toSorted();
     };
@@ -110,8 +92,14 @@ describe("Weft's rpm and tarball", { skip: skip ?? false }, () => {
   });
 
   it("sort after the packages of 0.5.0, and before the release", async () => {
-    const version = await runOk(["rpm", "-qp", "--qf", "%{VERSION}", fileOf("rpm", "earlier")]);
-    const deb = await runOk(["dpkg-deb", "-f", fileOf("debian", "earlier"), "Version"]);
+    const version = await runOk([
+      "rpm",
+      "-qp",
+      "--qf",
+      "%{VERSION}",
+      await fileOf("rpm", "earlier"),
+    ]);
+    const deb = await runOk(["dpkg-deb", "-f", await fileOf("debian", "earlier"), "Version"]);
     assert.equal(deb.trim(), version);
     const pairs = [
       ["0.5.0", version],

@@ -3,7 +3,7 @@
  * `make release-check` runs this.
  */
 import assert from "node:assert/strict";
-import { existsSync, globSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
@@ -11,7 +11,7 @@ import { DEFAULT_CONFIG_FILE } from "../../src/commands/cli/options/common-optio
 import { REPOSITORY } from "../../src/lab/directories.ts";
 import { imageArchive } from "../../src/lab/images.ts";
 import { Lab } from "../../src/lab/lab.ts";
-import { runOk, type Service } from "../../src/lab/process.ts";
+import type { Service } from "../../src/lab/process.ts";
 import { releaseUnavailable } from "../../src/lab/releases.ts";
 import { labUnavailable } from "../../src/lab/requirements.ts";
 import { until } from "../../src/lab/until.ts";
@@ -20,6 +20,7 @@ import { unharmed } from "../support/load.ts";
 import { isAsShown, stepsOf } from "../support/manual/page-steps.ts";
 import { BootedHost } from "./booted-host.ts";
 import { buildEarlierPackage, EARLIER } from "./debian-packages.ts";
+import { buildDraft } from "./draft-packages.ts";
 import { Workstation } from "./workstation.ts";
 
 const ROOTS = "root@n1 root@n2 root@n3 --package dist";
@@ -68,24 +69,10 @@ async function hasThreeManagers(): Promise<void> {
   const list = await n1.sh("docker node ls --format '{{.Status}} {{.ManagerStatus}}' | sort");
   assert.equal(list, "Ready Leader\nReady Reachable\nReady Reachable");
 }
-async function build(format: string, time: number): Promise<string> {
-  const directory = join(work, `${format}-${time}`);
-  const env = {
-    WEFT_DEB_DRAFT: "1",
-    WEFT_ETCD: join(REPOSITORY, ".weft-lab/etcd"),
-    SOURCE_DATE_EPOCH: `${time}`,
-  };
-  if (!existsSync(directory))
-    await runOk([join(REPOSITORY, "packaging", format, "build.sh"), directory, "amd64"], {
-      env,
-      ...WAIT,
-    });
-  return globSync(join(directory, "weft*"))[0] ?? assert.fail();
-}
 
 describe("weft setup on hosts without Docker", { skip: skip ?? false }, () => {
   before(async () => {
-    const present = await build("debian", 1_700_000_000);
+    const present = await buildDraft(work, "debian", "earlier");
     lab = await Lab.create({
       engine: false,
       isFresh: true,
@@ -230,7 +217,7 @@ describe("weft setup on hosts with Docker, dnf or a firewall", { skip: skip ?? f
   });
 
   it("prints the tutorial's output, with dnf on one host", async () => {
-    await user.keep("dist", await build("rpm", 1_700_000_000));
+    await user.keep("dist", await buildDraft(work, "rpm", "earlier"));
     await n3.sh("cat > /root/base.spec; rpmbuild -bb /root/base.spec", { stdin: BASE_SPEC });
     await n3.sh("dnf -y install /root/rpmbuild/RPMS/noarch/*; rm /usr/bin/apt-get");
     const output = await setup(ROOTS);
@@ -241,7 +228,7 @@ describe("weft setup on hosts with Docker, dnf or a firewall", { skip: skip ?? f
   });
 
   it("upgrades with dnf", async () => {
-    await user.keep("dist", await build("rpm", 1_700_000_001));
+    await user.keep("dist", await buildDraft(work, "rpm", "later"));
     assert.match(
       await setup("root@n3 --package dist"),
       /upgrade Weft[^]*stay as they are: n[12], n[12]/,
@@ -295,7 +282,7 @@ function ufwCommands(output: string): string {
 
 /** Resolves with the package that the user has. */
 async function startDockerHosts(): Promise<string> {
-  const present = await build("debian", 1_700_000_000);
+  const present = await buildDraft(work, "debian", "earlier");
   const including = [
     "openssh-server",
     "dbus",
