@@ -64,12 +64,13 @@ describe("make cluster without Debian's tools", { skip: skip ?? false }, () => {
   });
 
   it("builds nothing for the next installation, also not on the manager of that context", async () => {
-    const built = () =>
-      laptop.sh("find dist -type f -printf '%p %C@\\n'; docker --context default images -aq");
+    const list = "find dist -type f -printf '%p %C@\\n'; docker --context default images -aq";
+    // The Engine lists images of the same second in any order.
+    const built = async () => (await laptop.sh(list)).split("\n").toSorted();
     const first = await built();
     await n1.apt("purge", "weft");
     assert.match(await laptop.sh(MAKE), /install Weft[^]*The cluster is ready/);
-    assert.equal(await built(), first);
+    assert.deepEqual(await built(), first);
     assert.equal(await n1.sh("docker images -aq"), "");
     assert.equal(await laptop.sh("docker --context default ps -aq"), "");
   });
