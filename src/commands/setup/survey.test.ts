@@ -1,6 +1,10 @@
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { mkdtempDisposableSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { test } from "node:test";
-import { parseSurvey } from "./survey.ts";
+import { ENGINE_PACKAGES, parseSurvey } from "./survey.ts";
 
 test("an interrupted dpkg or rpm leaves an unfinished installation", () => {
   const found = (packages: string) => {
@@ -32,4 +36,21 @@ test("only an Engine from a known package counts as installed", () => {
   assert.equal(engineWith(), "missing");
   assert.equal(engineWith("other-engine"), "foreign", "a snap");
   assert.equal(engineWith("dockerd"), "foreign", "a static program");
+});
+
+test("a Debian package is an Engine if it has or provides a known name", {
+  skip: spawnSync("dpkg-query", ["--version"]).status !== 0 && "needs dpkg",
+}, () => {
+  using database = mkdtempDisposableSync(join(tmpdir(), "weft-dpkg-"));
+  const isEngine = (fields: string, state = "installed") => {
+    const entry = `${fields}\nStatus: install ok ${state}\nVersion: 28.0\nArchitecture: all\n`;
+    writeFileSync(join(database.path, "status"), entry);
+    const env = { ...process.env, DPKG_ADMINDIR: database.path };
+    return spawnSync("sh", ["-c", ENGINE_PACKAGES.deb], { env }).stdout.length > 0;
+  };
+  assert.ok(isEngine("Package: docker.io"));
+  assert.ok(isEngine("Package: own-engine\nProvides: runtime, docker-ce (= 5:28.0)"));
+  assert.ok(!isEngine("Package: own-engine\nProvides: docker-ce"));
+  assert.ok(!isEngine("Package: docker-ce-cli"));
+  assert.ok(!isEngine("Package: docker-ce", "config-files"));
 });

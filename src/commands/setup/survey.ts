@@ -61,6 +61,16 @@ export const UPLOAD = "/var/cache/weft-setup";
 /** Each installation replaces the file of the daemon's Node.js. */
 export const IS_DAEMON_STALE = `readlink "/proc/$(systemctl show -p MainPID --value weft)/exe" | grep -q '(deleted)$'`;
 
+/**
+ * These commands list the installed packages that meet Weft's dependency on an Engine. A package may also provide one of the
+ * names. dpkg accepts that only with a version.
+ */
+export const ENGINE_PACKAGES = {
+  deb: `dpkg-query -W -f '\${db:Status-Status} \${Package} (= \${Version}), \${Provides}\\n' |
+    grep -Ev '^(not-installed|config-files)' | grep -E ' (docker[.]io|docker-ce|moby-engine) [(]'`,
+  rpm: "rpm -q --qf 'installed %{NAME}\\n' --whatprovides docker-ce moby-engine | grep ^installed",
+};
+
 /** Each fact is a line "@NAME", and then a command's output. A command that fails or hangs leaves its fact empty. */
 export const MEMBERSHIP_SCRIPT = `set +e
 echo @swarm; timeout 60 ${DOCKER} info --format '{{json .Swarm}}'
@@ -75,12 +85,12 @@ echo @systemd; ls -d /run/systemd/system
 if command -v apt-get >/dev/null; then
   echo @format; echo deb "$(dpkg --print-architecture)"
   echo @package; dpkg-query -W -f '\${db:Status-Status} \${Version}\\n' weft | grep -Ev '^(not-installed|config-files)'
-  echo @engine-package; dpkg-query -W -f '\${db:Status-Status}\\n' docker.io docker-ce moby-engine | grep -Ev '^(not-installed|config-files)'
+  echo @engine-package; ${ENGINE_PACKAGES.deb}
   kernel=linux-image-$(dpkg --print-architecture); ! grep -q '^ID.*ubuntu' /etc/os-release || kernel=linux-modules-$(uname -r)
 elif command -v dnf >/dev/null; then
   echo @format; echo rpm "$(uname -m)"
   echo @package; rpm -qa --qf 'installed %{VERSION}\\n' weft
-  echo @engine-package; rpm -qa docker-ce moby-engine
+  echo @engine-package; ${ENGINE_PACKAGES.rpm}
   kernel=kernel-modules-core
 fi
 echo @wireguard; [ -d /sys/module/wireguard ] || modprobe --dry-run --quiet wireguard || echo "$kernel"
