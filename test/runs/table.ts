@@ -71,10 +71,9 @@ export const KERNEL_FILES = ["netns", "netns/slow", "netns/extended", "kernel"]
   );
 
 /** These load the rules and programs that a kernel may refuse, or need modules that CI's kernel may lack. */
-const releaseFilesOn = (kernel: string) => [
-  // It takes twice as long as the others together, so only the oldest kernel gets it. It comes first, because it needs a
-  // kernel that has not loaded WireGuard and SCTP yet.
-  ...(kernel === KERNELS[0] ? ["test/kernel/cluster.test.ts"] : []),
+const KERNEL_FILES_OF_RELEASE = [
+  // It needs a kernel that has not loaded WireGuard and SCTP yet.
+  "test/kernel/cluster.test.ts",
   "test/netns/datapath-connections.test.ts",
   "test/netns/offload-packets.test.ts",
   "test/netns/extended/encryption.test.ts",
@@ -111,7 +110,7 @@ export const RELEASE_CHECK: readonly Part[] = [
   })),
   ...KERNELS.map((kernel) => ({
     name: `kernel/${kernel}`,
-    argv: onKernel([kernel, ...releaseFilesOn(kernel)]),
+    argv: onKernel([kernel, ...KERNEL_FILES_OF_RELEASE]),
   })),
   { name: "hosts", argv: ["test/run-releases.sh", "trixie"] },
   { name: "migration", argv: [...TEST, ...filesOf(OTHER_SUITES.migration)] },
@@ -207,11 +206,8 @@ export const SEARCHES: readonly Search[] = [
     share: 4,
     minutes: { min: 5, max: 70 },
     cases: () =>
-      KERNEL_FILES.flatMap((file) =>
-        KERNELS.filter((kernel) => !releaseFilesOn(kernel).includes(file)).map((kernel) => [
-          kernel,
-          file,
-        ]),
+      KERNEL_FILES.filter((file) => !KERNEL_FILES_OF_RELEASE.includes(file)).flatMap((file) =>
+        KERNELS.map((kernel) => [kernel, file]),
       ),
     argv: onKernel,
     fault: FAILED_TEST,
