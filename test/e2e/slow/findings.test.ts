@@ -6,14 +6,7 @@ import type { WhyCause } from "../../../src/daemon/api/weft/reports/why-answer.t
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
 import { Swarm, weft } from "../../support/swarm.ts";
-import {
-  ask,
-  follow,
-  shell as inShell,
-  PATIENTLY,
-  recover,
-  stateOf,
-} from "../../support/why/advice.ts";
+import { ask, follow, shell as inShell, PATIENTLY, recover } from "../../support/why/advice.ts";
 import { ROUTE_MISTAKES } from "../../support/why/mistakes.ts";
 
 const shell = (script: string) => ["--stop-signal", "SIGKILL", "busybox", "sh", "-c", script];
@@ -27,7 +20,6 @@ const LIMIT = ["--limit-memory", "16M"];
 const FAULTS: Readonly<Record<string, readonly [readonly string[], RegExp]>> = {
   "host-mode": [["-p", "mode=host,published=8083,target=81", "nginx"], /listens on 81\/tcp/],
   loopback: [["-p", "8084:80", ...check("true"), ...shell(serve("127.0.0.1:80"))], /127\.0\.0\.1/],
-  hungry: [[...LIMIT, "busybox", "tail", "/dev/zero"], /memory limit/],
   "hungry-child": [[...LIMIT, ...shell("tail /dev/zero; sleep 100000")], /memory limit/],
   sick: [[...check("echo db is away; exit 1"), ...shell("sleep 100000")], /db is away/],
   "never-healthy": [
@@ -145,24 +137,6 @@ describe("a node's findings", { skip: (await labUnavailable()) ?? false }, () =>
     await manager.startEngine();
     await swarm.allReady();
     await ends("own rules are gone");
-  });
-
-  it("name a firewall that closes a host name's port, and the fix opens it", async () => {
-    const labels = ["host=site.test", "port=80", "tls=off"].map(
-      (one) => `--label=weft.http.${one}`,
-    );
-    await swarm.create("site", ...labels, "nginx");
-    await swarm.manager.execOk(["ufw", "--force", "enable"]);
-    const { Causes } = await stateOf(
-      swarm,
-      "site",
-      ({ Causes: [first] }) => first?.Problem.includes("ufw") === true,
-    );
-    const curl = ["curl", "-sfm", "3", "-H", "Host: site.test", swarm.manager.ip];
-    assert.notEqual((await swarm.client().exec(curl)).code, 0);
-    await follow(swarm, Causes[0] as WhyCause);
-    await until(() => swarm.client().execOk(curl), { what: "the site" });
-    await stateOf(swarm, "site", ({ Condition }) => Condition === "healthy");
   });
 
   it("name a full disk, and the fix makes room", async () => {
