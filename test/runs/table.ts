@@ -181,7 +181,7 @@ export const SEARCHES: readonly Search[] = [
     share: 2,
     minutes: { min: 0.2, max: 10 },
     // Each run of test/run.ts loads this table, and needs nothing of the product.
-    cases: async () => (await import("../sim/explorer/beginnings.ts")).BEGINNINGS,
+    cases: async () => (await import("../sim/explorer/beginnings.ts")).beginnings(),
     argv: (words) => ["node", "test/sim/explorer/main.ts", "--replay", ...words],
   },
   {

@@ -94,7 +94,10 @@ export const EXIT_EVENTS = Object.keys(TABLE) as Sequence;
 export const EXITS = "exits";
 
 /** Resolves with the exits that the sequence ends with. Throws its fault. */
-async function play(sequence: Sequence, taken?: number): Promise<readonly Exit[] | undefined> {
+export async function play(
+  sequence: Sequence,
+  taken?: number,
+): Promise<readonly Exit[] | undefined> {
   await using cluster = new ExploredCluster();
   await cluster.begin(SHAPES["stayingDatabase"] ?? assert.fail());
   const database = new Database(cluster);

@@ -22,10 +22,13 @@ interface PlayOptions {
   readonly print?: (line: string) => void;
   /** The first leaders, if they are not of this version. */
   readonly leaders?: readonly Leader[];
+  /** Skips the wait for the final state. That is enough to learn whether the events can happen. */
+  readonly endsAtLastEvent?: true;
 }
 
 /** Resolves to undefined if one of the events cannot happen. */
-export async function play(shape: Shape, sequence: Sequence, { print, leaders }: PlayOptions = {}) {
+export async function play(shape: Shape, sequence: Sequence, options: PlayOptions = {}) {
+  const { print, leaders, endsAtLastEvent } = options;
   await using cluster = new ExploredCluster(leaders);
   const judge = new Judge(cluster);
   if (print !== undefined) trace(cluster, print);
@@ -51,6 +54,7 @@ export async function play(shape: Shape, sequence: Sequence, { print, leaders }:
       if (typeof step === "string") together.push(step);
       else await happen(together.splice(0)).then(() => cluster.pass(step));
     }
+    if (endsAtLastEvent) return [...judge.faults];
     await converge(WATCH_SECONDS, "in the end");
     if (!cluster.store.view().list("node").every(isOpen)) {
       await cluster.openAllNodes();
