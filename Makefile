@@ -61,7 +61,7 @@ release-check: ## the fixed list before a release: packages, machines, kernels, 
 	@node test/runs/main.ts release-check $(PART)
 
 search: deps ## look for new faults for MINUTES=30 (root); PART='seeds triples' needs no root; REPLAY=… repeats a finding
-	@node test/runs/main.ts $(if $(REPLAY),replay $(REPLAY),search $(or $(MINUTES),30) $(PART))
+	@node test/runs/main.ts $(if $(REPLAY),replay $(REPLAY),search '$(or $(MINUTES),30)' $(PART))
 
 check: deps ## what needs no root: format, lint, types and npm test
 	@node --run check
