@@ -46,7 +46,7 @@ export class Orchestrator implements Startable {
   readonly #clock: Clock;
   readonly #log: Logger;
   readonly #reconciler: Reconciler;
-  readonly #dirty = new Set<string>();
+  #dirty = new Set<string>();
   readonly #deadlines = new Map<string, number>();
   readonly #delays = new Delays();
   readonly #tasksAtOnceMax: number;
@@ -143,8 +143,9 @@ export class Orchestrator implements Startable {
     try {
       const planned = await this.#store.update((tx) => this.#planServices(tx, serviceIDs));
       for (const { serviceID, nextMs } of planned) this.#setDeadline(serviceID, nextMs);
-      const partial = planned.filter(({ isWhole }) => !isWhole);
-      left = [...serviceIDs.slice(planned.length), ...partial.map(({ serviceID }) => serviceID)];
+      // The unplanned services stay ahead of those that have changed meanwhile, or they might never get a turn.
+      this.#dirty = new Set([...serviceIDs.slice(planned.length), ...this.#dirty]);
+      left = planned.filter(({ isWhole }) => !isWhole).map(({ serviceID }) => serviceID);
     } finally {
       for (const serviceID of left) this.#dirty.add(serviceID);
     }

@@ -98,7 +98,7 @@ export class TaskReaper implements Startable {
       }
       done = planned;
     } finally {
-      for (const serviceID of serviceIDs.slice(done)) this.#dirty.add(serviceID);
+      this.#dirty = new Set([...serviceIDs.slice(done), ...this.#dirty]);
     }
     if (this.#dirty.size > 0) this.#reconciler.markDirty();
   }
