@@ -99,7 +99,7 @@ function hasServingCanary(snapshot: Snapshot, service: Service): boolean {
   return snapshot.tasksOfService(service.id).some((task) => {
     if (!isCanary(task) || !isWanted(task) || !isHealthy(task)) return false;
     const node = nodeOf(snapshot, task);
-    return presenceOf(task, node) !== "absent" && !isTaskDirty(service, task, node);
+    return presenceOf(task, node) === "present" && !isTaskDirty(service, task, node);
   });
 }
 

@@ -107,7 +107,7 @@ export function statusOfService(service: Service, snapshot: Snapshot) {
     .filter(
       (task) =>
         task.status.state === "complete" ||
-        presenceOf(task, snapshot.get("node", task.nodeID ?? "")) !== "absent",
+        presenceOf(task, snapshot.get("node", task.nodeID ?? "")) === "present",
     );
   const inState = (state: TaskState) =>
     counted.filter((task) => task.status.state === state).length;

@@ -63,6 +63,14 @@ describe("tasks", () => {
     assert.match(givenUp, /^shutdown running its node has the data/);
   });
 
+  it("of a removed node do not count as running", async () => {
+    await put(makeService({ id: "s1" }));
+    const task = makeTask({ serviceID: "s1", nodeID: "removed" });
+    await api.backend.store.update((tx) => tx.put("task", task));
+    const [service] = await list("/services?status=true");
+    assert.partialDeepStrictEqual(service?.["ServiceStatus"], { RunningTasks: 0 });
+  });
+
   it("show their host-mode ports and their networks", async () => {
     const ports = [makePort({ publishMode: "host" })];
     const [network] = api.backend.store.view().list("network");

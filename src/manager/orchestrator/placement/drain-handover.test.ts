@@ -160,6 +160,14 @@ test("the last task leaves at once if none can replace it", async () => {
   assert.equal(cluster.spread("s"), "");
 });
 
+test("the last task of a removed node is replaced with the others", async () => {
+  await using cluster = await allOnOne();
+  cluster.pulled.add("v1");
+  await cluster.store.update((tx) => tx.delete("node", "n2"));
+  const wanted = (await cluster.settle()).tasksOfService("s").filter(isWanted);
+  assert.equal(wanted.map(({ nodeID }) => nodeID).join(), "n1,n1,n1");
+});
+
 test("the last task leaves in the end if its successor never serves", async () => {
   await using cluster = await allOnOne();
   cluster.pulled.add("v1");

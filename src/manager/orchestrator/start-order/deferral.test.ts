@@ -6,6 +6,7 @@ import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { diagnoser } from "../../causes/diagnosis.ts";
 import { taskErrors } from "../../causes/task-errors.ts";
 import { SimulatedCluster } from "../testing/simulated-cluster.ts";
+import { unmetDependencies } from "./dependencies.ts";
 
 const NODES = ["n1", "n2"];
 const JOB = { replicatedJob: { maxConcurrent: 1, totalCompletions: 1 } };
@@ -232,4 +233,16 @@ test("a global job is awaited on every node that is up", async () => {
   assert.deepEqual(states(cluster, "app"), ["pending"]);
   await cluster.changeNode("n2", { state: "down" });
   assert.deepEqual(states(cluster, "app"), ["running"]);
+});
+
+test("a removed node's task is not ready, even before its own service is planned", async () => {
+  await using cluster = await SimulatedCluster.of(["n1"]);
+  await create(cluster, "db");
+  await create(cluster, "restore", { after: "db" });
+  const { spec } = cluster.store.view().get("service", "restore") ?? assert.fail();
+  const unmet = await cluster.store.update((tx) => {
+    tx.delete("node", "n1");
+    return unmetDependencies(tx, spec).map(({ kind }) => kind);
+  });
+  assert.deepEqual(unmet, ["not-running"]);
 });

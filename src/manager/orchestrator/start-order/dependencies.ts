@@ -55,7 +55,7 @@ function stateOf(snapshot: Snapshot, service: Service) {
     .filter((task) => isOfLatestSpec(snapshot, service, task));
   const mustComplete = isJob(service.spec) || taskTemplate.restartPolicy?.condition === "none";
   const serves = (task: Task) =>
-    isWanted(task) && isHealthy(task) && presenceOf(task, nodeOf(task)) !== "absent";
+    isWanted(task) && isHealthy(task) && presenceOf(task, nodeOf(task)) === "present";
   if (!mustComplete && tasks.some(serves)) return "ready";
 
   const isComplete = (slot: Slot) =>

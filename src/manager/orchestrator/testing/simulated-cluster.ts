@@ -203,7 +203,7 @@ export class SimulatedCluster {
     return snapshot
       .tasksOfService(serviceID)
       .filter((task) => task.status.state === "running" && isWanted(task))
-      .filter((task) => task.status.unhealthy !== true && presenceIn(nodes, task) !== "absent")
+      .filter((task) => task.status.unhealthy !== true && presenceIn(nodes, task) === "present")
       .sort(
         (a, b) => (a.slot ?? 0) - (b.slot ?? 0) || (a.nodeID ?? "").localeCompare(b.nodeID ?? ""),
       );

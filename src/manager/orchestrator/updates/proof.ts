@@ -148,6 +148,6 @@ export function worksEverywhere(snapshot: Snapshot, service: Service, nowMs: num
     runMsOf(task, nowMs) >= monitorMsOf(service, task);
   const tasks = slotsOf(snapshot.tasksOfService(service.id))
     .flatMap((slot) => (isEndedByPolicy(slot, service) ? slot.tasks.slice(-1) : slot.wanted))
-    .filter((task) => presenceOf(task, nodeOf(task)) !== "absent" && !isRefused(task));
+    .filter((task) => presenceOf(task, nodeOf(task)) === "present" && !isRefused(task));
   return tasks.some(isOldEnough) && tasks.every(works);
 }

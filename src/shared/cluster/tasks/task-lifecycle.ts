@@ -53,9 +53,9 @@ export function isHealthy({ status }: Task): boolean {
   return status.state === "running" && status.unhealthy !== true;
 }
 
-/** Whether the task is healthy and not absent. A caller that excludes stopping or orphaned tasks has to ask that too. */
+/** Whether the task is healthy and present. It may be stopping. */
 export function isServing(task: Task, nodes: ReadonlyMap<string, Node>): boolean {
-  return isHealthy(task) && presenceIn(nodes, task) !== "absent";
+  return isHealthy(task) && presenceIn(nodes, task) === "present";
 }
 
 /** Whether the task's node has prepared it, and waits for the order to start it. */
