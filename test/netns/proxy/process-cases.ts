@@ -59,7 +59,7 @@ export function processCases(root?: string): void {
         [answer, "shop.test"],
       );
       assert.equal(await ask("http://shop.test/.well-known/acme-challenge/t"), "t.print");
-      assert.equal((await host.proxy.counts()).get("shop")?.requests["2xx"], requests);
+      assert.equal((await host.counts()).get("shop")?.requests["2xx"], requests);
     };
     await check("a", 1);
     await host.restartDaemon();

@@ -15,10 +15,18 @@ import { join } from "node:path";
 import { type Clock, systemClock } from "../../../src/base/clock.ts";
 import { createLogger } from "../../../src/base/logger.ts";
 import { libc } from "../../../src/kernel/system/libc.ts";
+import { until } from "../../../src/lab/until.ts";
 import { ManagedHAProxy } from "../../../src/node/proxy/managed-haproxy.ts";
 import { placeholderCertificate } from "../../../src/node/proxy/placeholder-certificate.ts";
-import { processNumbers } from "../../../src/node/proxy/process-files.ts";
-import type { ProxyCertificate, ProxyRoute, ProxyView } from "../../../src/node/proxy/proxy.ts";
+import { processNumbers, socketOf } from "../../../src/node/proxy/process-files.ts";
+import type {
+  ProxyCertificate,
+  ProxyRoute,
+  ProxyView,
+  RouteCounts,
+} from "../../../src/node/proxy/proxy.ts";
+import { RuntimeAPI } from "../../../src/node/proxy/runtime-api.ts";
+import { readStatistics } from "../../../src/node/proxy/runtime-queries.ts";
 import { emptyNamespace } from "../kernel/empty-namespace.ts";
 import { Task } from "./tasks.ts";
 
@@ -100,6 +108,17 @@ export class ProxyHost implements AsyncDisposable {
   get pids(): readonly number[] {
     const files = processNumbers(this.directory).map((n) => join(this.directory, `${n}.pid`));
     return files.map((file) => Number(readFileSync(file, "utf8")));
+  }
+
+  /** The counts of all answered requests. HAProxy counts a response after it has sent it, in another thread than its API's. */
+  async counts(): Promise<ReadonlyMap<string, RouteCounts>> {
+    const socket = socketOf(this.directory, Math.max(...processNumbers(this.directory)));
+    const api = await RuntimeAPI.open(socket, { clock: systemClock, onClose() {}, onFrozen() {} });
+    assert.ok(api);
+    const isIdle = async () =>
+      (await readStatistics(api)).every((row) => row("mode") !== "http" || row("scur") === "0");
+    await until(isIdle, { what: "the end of all requests" }).finally(() => api.close());
+    return await this.proxy.counts();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

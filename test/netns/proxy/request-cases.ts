@@ -334,7 +334,7 @@ export function requestCases(root?: string): void {
     for (const status of [200, 204, 404, 500]) await ask(`http://counted.test/status/${status}`);
     assert.equal(await ask("http://empty.test/"), "503");
     const none = { "1xx": 0, "2xx": 0, "3xx": 0, "4xx": 0, "5xx": 0, other: 0 };
-    const counts = await host.proxy.counts();
+    const counts = await host.counts();
     assert.deepEqual([...counts.keys()].toSorted(), ["counted", "empty"]);
     assert.deepEqual(counts.get("counted")?.requests, { ...none, "2xx": 2, "4xx": 1, "5xx": 1 });
     assert.deepEqual(counts.get("empty")?.requests, { ...none, "5xx": 1 });

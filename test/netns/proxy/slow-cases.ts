@@ -70,7 +70,7 @@ export function slowCases(root?: string): void {
     for (const name of ["second", "third"]) {
       await host.apply([route(name, [task]), kept]);
       assert.equal(await ask(`http://${name}.test/`), "a");
-      assert.equal((await host.proxy.counts()).get(name)?.requests["2xx"], 1);
+      assert.equal((await host.counts()).get(name)?.requests["2xx"], 1);
     }
   });
 
