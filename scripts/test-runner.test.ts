@@ -78,6 +78,24 @@ test("a failure prints the end of the daemons' logs, and the summary keeps the c
   assert.match(summary, /Error: the crash/);
 });
 
+test("the summary has the errors within an error", () => {
+  const files = {
+    "a.root": `test("nested", () => { throw new Error("outer", { cause: new Error("inner") }); });
+      test("several", () => Promise.any([Promise.reject(new Error("one")), Promise.reject("two")]));
+      test("disposal", () => {
+        using lab = { [Symbol.dispose]() { throw new Error("in the clean-up"); } };
+        throw new Error("in the test");
+      });
+      test("repeated", () => { throw new Error("it failed: why", { cause: new Error("why") }); });`,
+  };
+  const { stdout } = outputOf(files, [join(TEST, "run.ts"), "root"]);
+  const [, summary = ""] = stdout.split(/^suite +tests/m);
+  assert.match(summary, /nested: outer; inner\n/);
+  assert.match(summary, /several: .*; one; two\n/);
+  assert.match(summary, /disposal: .*; in the test; in the clean-up\n/);
+  assert.match(summary, /repeated: it failed: why\n/);
+});
+
 test("a strict run fails on a skip, unless its reason is listed", () => {
   const statusAfter = (call: string, reason: string, option = "skip") => {
     const files = { a: `${PASSES} ${call}("skips", { ${option}: "${reason}" }, () => {});` };

@@ -9,11 +9,15 @@ import { join, relative, resolve } from "node:path";
 import { run } from "node:test";
 import { spec } from "node:test/reporters";
 import { systemClock, within } from "../src/base/clock.ts";
-import { messageOf } from "../src/base/errors.ts";
 import { lastLines } from "../src/lab/process.ts";
 import { CI_SUITES, OTHER_SUITES, type PoolName, type Suite } from "./runs/table.ts";
 import { isForbiddenSkip, skipReasonOf } from "./support/allowed-skips.ts";
-import { type FailureReport, failureReport, shortened } from "./support/failure-report.ts";
+import {
+  type FailureReport,
+  failureReport,
+  messagesOf,
+  shortened,
+} from "./support/failure-report.ts";
 import { killRunOf } from "./support/overdue.ts";
 import {
   add,
@@ -287,7 +291,7 @@ async function runFile(pool: Pool, file: string): Promise<void> {
     if (type === "cancelledByParent" && failedTests.length > 0) return;
     // Node's message for a process that has crashed is only "test failed".
     const crash = "exitCode" in error ? lastLines(stderr) : "";
-    failedTests.push(`${name}: ${shortened(`${messageOf(error.cause ?? error)} ${crash}`)}`);
+    failedTests.push(`${name}: ${shortened(`${messagesOf(error.cause ?? error)} ${crash}`)}`);
     // The run may be cut off before the file's output is printed.
     if (failedTests.length === 1) print(`✖ ${file}: ${failedTests[0]}\n`);
   });

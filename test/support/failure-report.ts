@@ -2,6 +2,7 @@
 import { globSync, readFileSync, statSync } from "node:fs";
 import { availableParallelism, freemem, loadavg } from "node:os";
 import { basename } from "node:path";
+import { messageOf } from "../../src/base/errors.ts";
 import { lastLines } from "../../src/lab/process.ts";
 
 const MESSAGE_MAX = 800;
@@ -9,6 +10,8 @@ const LOG_LINE_MAX = 240;
 /** A file may have had many labs. The report has the logs that were written last. */
 const LOGS_MAX = 6;
 const LINES = { long: 40, short: 3 };
+/** The fields of Error, AggregateError and SuppressedError. */
+const INNER_ERRORS = ["cause", "errors", "suppressed", "error"];
 
 export interface FailureReport {
   /** The machine's load, and the end of each daemon's log. */
@@ -43,6 +46,20 @@ function lastProblems(lines: readonly string[]): readonly string[] {
   return (problems.length > 0 ? problems : lines)
     .slice(-LINES.short)
     .map((line) => shortened(line, LOG_LINE_MAX));
+}
+
+/** The messages of an error and of the errors within it. If a disposal fails too, the test's own error is `suppressed`. */
+export function messagesOf(error: unknown): string {
+  const errors = new Set([error]);
+  let text = "";
+  for (const each of errors) {
+    const message = messageOf(each);
+    if (!text.includes(message)) text += text === "" ? message : `; ${message}`;
+    if (!(each instanceof Error)) continue;
+    const inner = INNER_ERRORS.flatMap((key): unknown => Reflect.get(each, key) ?? []);
+    for (const one of inner) errors.add(one);
+  }
+  return text;
 }
 
 /** One line with both ends of the text. A message begins with the command or the condition, and ends with the cause. */
