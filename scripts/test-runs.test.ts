@@ -99,6 +99,7 @@ describe("the search", () => {
     share: 1,
     minutes: { min: 0.5, max: 50 },
     cases: () => [["17"]],
+    usage: ["SEED"],
     argv: () => [name, ...command],
     ...more,
   });
@@ -126,7 +127,10 @@ describe("the search", () => {
   it("cuts a case off at its end, which is neither a finding nor a pass", async () => {
     const { hasPassed, minutes, text } = await searched(10, searchOf("a", ["11"]));
     assert.deepEqual([hasPassed, minutes], [false, 10]);
-    assert.match(text, /cut off without a result: a 17\nfindings: 0$/);
+    assert.match(
+      text,
+      /cut off without a result: a 17\nfindings: 0\nThe search fails, because no case/,
+    );
   });
 
   it("repeats no case before all have run, and each run has another order", async () => {

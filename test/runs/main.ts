@@ -8,6 +8,7 @@ import { InvalidParameterError } from "../../src/base/errors.ts";
 import { sweep } from "../../src/lab/sweep.ts";
 import { runCommand } from "./command.ts";
 import { releaseCheck } from "./release-check.ts";
+import { checkReplay } from "./replay-line.ts";
 import { type Runner, selected, unknownName } from "./runner.ts";
 import { type Search, search } from "./search.ts";
 import { RELEASE_CHECK, SEARCHES } from "./table.ts";
@@ -42,6 +43,7 @@ async function main([action = "", ...words]: readonly string[]): Promise<boolean
     case "replay": {
       const named = SEARCHES.find(({ name }) => name === first);
       if (named === undefined) throw unknownName(SEARCHES, first);
+      checkReplay(named.name, named.usage, rest);
       return setUp([named]) && succeeds(named.argv(rest));
     }
     default:

@@ -3,7 +3,7 @@ import { randomInt } from "node:crypto";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { type Needs, runJobs } from "./jobs.ts";
-import { REPLAY_LINE, replayLine } from "./replay-line.ts";
+import { type CaseWord, REPLAY_LINE, replayLine } from "./replay-line.ts";
 import { failureText, minutesText, type Runner } from "./runner.ts";
 
 const MINUTE_MS = 60_000;
@@ -22,6 +22,8 @@ export interface Search extends Needs {
   readonly minutes: { readonly min: number; readonly max: number };
   /** They run in random order. The function is called again when all have begun. */
   readonly cases: () => readonly Case[] | Promise<readonly Case[]>;
+  /** The words that every case begins with, for the check of a replay. */
+  readonly usage: readonly CaseWord[];
   readonly argv: (words: Case) => readonly string[];
   /** Matches the driver's line for a fault. Such a line counts even if the case is cut off later. */
   readonly fault?: RegExp;
@@ -76,7 +78,10 @@ export async function search(
     },
   );
   print(summaryOf(all).join("\n"));
-  return all.some(({ passed }) => passed > 0) && all.every(({ findings }) => findings.length === 0);
+  if (all.some(({ findings }) => findings.length > 0)) return false;
+  if (all.some(({ passed }) => passed > 0)) return true;
+  print("The search fails, because no case has ended. Give it more minutes.");
+  return false;
 }
 
 async function nextCase({ left, cases }: Progress): Promise<Case> {

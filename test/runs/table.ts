@@ -128,6 +128,7 @@ export const SEARCHES: readonly Search[] = [
     share: 2,
     minutes: { min: 15, max: 60 },
     cases: newSeed,
+    usage: ["SEED"],
     // The operations end the run, so a replay on a slower machine reaches the same ones.
     argv: ([seed]) => [
       ...NODE,
@@ -146,6 +147,7 @@ export const SEARCHES: readonly Search[] = [
     // It can take 90 minutes. A search of two hours would have no time for the other parts.
     minutes: { min: 110, max: 180 },
     cases: () => [[]],
+    usage: [],
     argv: (options) => [...NODE, "bench/wear/main.ts", ...options],
   },
   {
@@ -154,6 +156,7 @@ export const SEARCHES: readonly Search[] = [
     share: 1,
     minutes: { min: 5, max: 40 },
     cases: () => ["3", "5"].map((managers) => [...newSeed().flat(), managers]),
+    usage: ["SEED", "MANAGERS"],
     argv: ([seed, managers]) => [
       ...[...NODE, "test/chaos/main.ts", `--seed=${seed}`, `--managers=${managers}`],
       ...["--rounds=15", "--minutes=40"],
@@ -165,6 +168,7 @@ export const SEARCHES: readonly Search[] = [
     share: 2,
     minutes: { min: 5, max: 45 },
     cases: () => filesOf(OTHER_SUITES.chaos).map((file) => [file]),
+    usage: ["FILE"],
     argv: (files) => [...TEST, ...files],
     fault: FAILED_TEST,
   },
@@ -173,6 +177,7 @@ export const SEARCHES: readonly Search[] = [
     share: 4,
     minutes: { min: 0.2, max: 30 },
     cases: newSeed,
+    usage: ["SEED"],
     argv: (words) => ["node", "test/sim/cluster/main.ts", "--seed", ...words],
     fault: /^seed \d+ fails .*/m,
   },
@@ -182,6 +187,7 @@ export const SEARCHES: readonly Search[] = [
     minutes: { min: 0.2, max: 10 },
     // Each run of test/run.ts loads this table, and needs nothing of the product.
     cases: async () => (await import("../sim/explorer/beginnings.ts")).beginnings(),
+    usage: ["SHAPE"],
     argv: (words) => ["node", "test/sim/explorer/main.ts", "--replay", ...words],
   },
   {
@@ -189,6 +195,7 @@ export const SEARCHES: readonly Search[] = [
     share: 0.5,
     minutes: { min: 2, max: 35 },
     cases: newSeed,
+    usage: ["SEED"],
     argv: ([seed]) => [
       "env",
       `SIM_FROM=${seed}`,
@@ -209,6 +216,7 @@ export const SEARCHES: readonly Search[] = [
       KERNEL_FILES.filter((file) => !KERNEL_FILES_OF_RELEASE.includes(file)).flatMap((file) =>
         KERNELS.map((kernel) => [kernel, file]),
       ),
+    usage: ["KERNEL", "FILE"],
     argv: onKernel,
     fault: FAILED_TEST,
   },

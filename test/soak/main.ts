@@ -1,6 +1,6 @@
 /**
  * `node test/soak/main.ts --minutes 10 --seed 7`: runs random operations from a seed. Fails when a
- * check found a fault. docs/internals/hacking.md has the options.
+ * check found a fault. README.md has the options.
  */
 import { writeFileSync } from "node:fs";
 import { parseArgs } from "node:util";
