@@ -7,9 +7,9 @@ import { createLogger, silentLogger } from "../base/logger.ts";
 import { pacedClock } from "../base/testing/paced-clock.ts";
 import { openClusterCA } from "../manager/ca/cluster-ca.ts";
 import { openStore } from "../manager/store/open-store.ts";
+import { AgentFiles } from "../node/agent/agent-files.ts";
 import { FactTable } from "../node/agent/facts.ts";
 import { GossipKeysFile } from "../node/agent/gossip/keys-file.ts";
-import { MemoryFiles } from "../node/agent/memory.ts";
 import { SettingsMemo } from "../node/datapath/host/settings-memo.ts";
 import { NameStore } from "../node/keeper/dns/name-store.ts";
 import { StateFile } from "../node/keeper/state-file.ts";
@@ -30,6 +30,7 @@ const CONTENTS = {
   "39ba123": { names: ONE_OF_EACH, tasks: 2, ports: [8080] },
   "035c9e99": WITH_ROUTE_AND_VOLUME,
   b64dbb66: WITH_ROUTE_AND_VOLUME,
+  "36c1e93e": WITH_ROUTE_AND_VOLUME,
 };
 
 for (const [commit, expected] of Object.entries(CONTENTS)) {
@@ -56,14 +57,14 @@ for (const [commit, expected] of Object.entries(CONTENTS)) {
     assert.ok(openClusterCA(store).certificate.includes("BEGIN CERTIFICATE"));
     await store.close();
 
-    const memory = new MemoryFiles({
+    const files = new AgentFiles({
       nodeID,
       log,
       path: join(dataDir, "agent/memory.json"),
       runDir: join(dataDir, "run"),
       facts: new FactTable(),
     });
-    const known = await memory.read();
+    const known = await files.read();
     assert.equal(known?.tasks.length, view.tasksOfNode(nodeID).length);
     assert.ok((known.mesh?.networks[0]?.services.length ?? 0) > 0);
 

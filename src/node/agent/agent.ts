@@ -38,6 +38,7 @@ import type { FloatingAddresses } from "../floating/floating-addresses.ts";
 import type { Interfaces } from "../keeper/own-interfaces.ts";
 import type { KeeperClient } from "../keeper/protocol.ts";
 import type { HttpProxy } from "../proxy/proxy.ts";
+import { AgentFiles } from "./agent-files.ts";
 import { NodeAttachments } from "./attachments.ts";
 import { DeviceWatch } from "./device-watch.ts";
 import { NetworkSweeper } from "./engine-networks.ts";
@@ -49,7 +50,6 @@ import { HostWatch } from "./host/host-watch.ts";
 import { ProxyLink } from "./http/proxy-link.ts";
 import type { NodeImages } from "./images/node-images.ts";
 import { KeeperLink } from "./keeper-link.ts";
-import { MemoryFiles } from "./memory.ts";
 import { DEFAULT_ZONE, type ZoneInit } from "./mesh/answered-names.ts";
 import { MeshApplier, type MeshDatapath } from "./mesh/applier.ts";
 import { listeningPorts } from "./mesh/listening-ports.ts";
@@ -153,7 +153,7 @@ export class Agent implements Startable, SessionHandler {
   readonly #host: HostWatch;
   readonly #describer: NodeDescriber;
   readonly encryptor: NodeEncryptor;
-  readonly #memory: MemoryFiles;
+  readonly #stateFiles: AgentFiles;
   readonly #volumes: NodeVolumes;
   readonly #logs: TaskLogs;
   readonly queries: NodeQueries;
@@ -230,7 +230,7 @@ export class Agent implements Startable, SessionHandler {
       ...sharedWith("NodeEncryptor"),
       tunnels: datapath.encryption,
     });
-    this.#memory = new MemoryFiles({
+    this.#stateFiles = new AgentFiles({
       nodeID,
       facts,
       log,
@@ -260,15 +260,15 @@ export class Agent implements Startable, SessionHandler {
   /** Continues with the last daemon's tasks and mesh until a session brings newer ones. */
   async start(): Promise<void> {
     await this.#volumes.start();
-    const memory = await this.#memory.read();
-    if (memory !== undefined) {
-      const { statuses, drainingSince = {}, mesh, runtime } = memory;
+    const saved = await this.#stateFiles.read();
+    if (saved !== undefined) {
+      const { statuses, drainingSince = {}, mesh, runtime } = saved;
       this.#facts.set("last", { statuses, drainingSince });
       this.#describer.remember(runtime);
-      const tasks = memory.tasks.map((task) => ({ task }));
+      const tasks = saved.tasks.map((task) => ({ task }));
       this.#facts.set("assigned", { tasks, isCurrent: false });
-      this.#gossip.endpoints.restoreHidden(memory.hidden ?? []);
-      this.#gossip.endpoints.restoreReady(new Map(memory.ready));
+      this.#gossip.endpoints.restoreHidden(saved.hidden ?? []);
+      this.#gossip.endpoints.restoreReady(new Map(saved.ready));
       if (mesh !== undefined) this.#setMesh(mesh);
     }
     this.#link.start();
@@ -296,7 +296,7 @@ export class Agent implements Startable, SessionHandler {
       () => this.#applier.stop(),
       () => this.#proxy.stop(),
       () => this.#link.stop(),
-      () => this.#memory.stop(),
+      () => this.#stateFiles.stop(),
     ]);
   }
 
@@ -314,7 +314,7 @@ export class Agent implements Startable, SessionHandler {
     // A plugin that hangs does not keep the node in its cluster.
     await within(this.#clock, UNMOUNTED_MS_MAX, this.#volumes.idle());
     if (isRemoved) await removeMemoryDirectory(this.#init.secretsDir);
-    await this.#memory.forget();
+    await this.#stateFiles.forget();
   }
 
   /** Resolves when the Engine has described itself, or is known to be away. */
@@ -405,7 +405,7 @@ export class Agent implements Startable, SessionHandler {
     await this.#volumes.idle();
     await this.encryptor.idle();
     await this.attachments.idle();
-    await this.#memory.idle();
+    await this.#stateFiles.idle();
     await this.#files.idle();
   }
 

@@ -1,18 +1,16 @@
 /**
- * The agent's tasks and mesh in files: a daemon that starts while no manager answers continues with it.
+ * The agent's tasks and mesh in files: a daemon that starts while no manager answers continues with them.
  *
- *     assigned.json   this node's tasks, written soon
- *     memory.json     the mesh, written seldom, because it changes with each task of the cluster
- *     mesh.json       the mesh with its hidden and ready tasks, written soon, but in memory (/run), so a boot removes it
- *     tasks.json      this node's tasks for a return to 0.5.0. While the daemon runs, it is a link to a copy in memory.
- *                     An ordinary file is from a daemon's end or an earlier version, and counts in place of assigned.json.
- *
- * The first two have journals. Version 0.5.0 reads none, but it ignores memory.json too if a boot has broken the link.
+ *     assigned.json   this node's tasks, on the disk with a journal, written soon
+ *     memory.json     the mesh, on the disk with a journal, written seldom, because it changes with each task of the cluster
+ *     mesh.json       the mesh with its hidden and ready tasks, written soon, but in /run, so a boot removes it
+ *     tasks.json      this node's tasks as versions up to 0.6.0 have left them. An ordinary file counts in place of
+ *                     assigned.json, until the first write removes it. A link of that name does not count.
  *
  * Registry credentials are in none of them. The environment of tasks is, so the files are readable by root alone.
  */
 
-import { lstat, readFile, rename, rm, symlink } from "node:fs/promises";
+import { lstat, readFile, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { defined, present } from "../../base/data/defined.ts";
 import { type JsonParts, objectParts, partsOf } from "../../base/data/json-parts.ts";
@@ -45,7 +43,7 @@ interface OwnTasks {
   readonly runtime?: EngineDescription;
 }
 
-export interface AgentMemory extends OwnTasks {
+export interface AgentState extends OwnTasks {
   readonly mesh?: Mesh;
   /** Tasks of the mesh that this node knows or suspects to be gone. Without a manager, the mesh keeps them. */
   readonly hidden?: readonly string[];
@@ -54,48 +52,45 @@ export interface AgentMemory extends OwnTasks {
 }
 
 /** One file as it was read. */
-interface Kept extends Partial<Omit<AgentMemory, "mesh">> {
+interface Kept extends Partial<Omit<AgentState, "mesh">> {
   readonly mesh?: StoredMesh;
   /** Of two files with tasks or a mesh, the one with the higher number counts. Absent in files of 0.1.0. */
   readonly sequence?: number;
 }
 
-export interface MemoryInit {
+export interface AgentFilesInit {
   /** Another membership of this host has another ID, and its files are ignored. */
   readonly nodeID: string;
   /** The path of memory.json. */
   readonly path: string;
-  /** A directory in memory, for mesh.json and the copy of the tasks. */
+  /** A directory in memory, for mesh.json. */
   readonly runDir: string;
   readonly log: Logger;
   readonly facts: FactReader;
 }
 
-export class MemoryFiles {
-  readonly #init: MemoryInit;
+export class AgentFiles {
+  readonly #init: AgentFilesInit;
   readonly #tasksFile: JournaledFile;
   readonly #meshFile: JournaledFile;
-  /** The paths of tasks.json, and of its copy in memory. */
-  readonly #link: string;
-  readonly #copy: string;
+  /** The path of tasks.json. */
+  readonly #oldTasksPath: string;
   readonly #tasks: KeptFile;
   readonly #meshOnDisk: KeptFile;
   readonly #mesh: KeptFile;
   #sequence = 0;
-  /** Whether this daemon has made tasks.json a link. */
-  #isLinked = false;
+  #hasRemovedOldTasks = false;
 
-  constructor(init: MemoryInit) {
+  constructor(init: AgentFilesInit) {
     this.#init = init;
     const { path, runDir, log, facts } = init;
     const kept = (filePath: string, pauseMs: number, write: () => Promise<void>) =>
       new KeptFile({ path: filePath, pauseMs, log, write });
     this.#tasksFile = new JournaledFile(join(dirname(path), "assigned.json"));
     this.#meshFile = new JournaledFile(path);
-    this.#link = join(dirname(path), "tasks.json");
-    this.#copy = join(runDir, "tasks.json");
+    this.#oldTasksPath = join(dirname(path), "tasks.json");
     this.#tasks = kept(this.#tasksFile.path, 0, () => this.#writeTasks());
-    // With the lowest number, earlier versions too look for the tasks in tasks.json.
+    // With the lowest number, this file counts only if mesh.json is missing.
     this.#meshOnDisk = kept(path, SELDOM_MS, () =>
       this.#meshFile.write(withMesh(this.#head(0), facts.now.mesh)),
     );
@@ -112,12 +107,12 @@ export class MemoryFiles {
   }
 
   /** The newest tasks and the newest mesh. Undefined if no file of this membership is readable. */
-  async read(): Promise<AgentMemory | undefined> {
-    const link = await lstat(this.#link).catch(() => undefined);
-    const isJournalNewest = link?.isSymbolicLink() ?? true;
+  async read(): Promise<AgentState | undefined> {
+    const old = await lstat(this.#oldTasksPath).catch(() => undefined);
+    const isJournalNewest = old?.isSymbolicLink() ?? true;
     const [all, tasks, mesh] = await Promise.all([
       this.#read(this.#meshFile),
-      this.#read(isJournalNewest ? this.#tasksFile : plainFile(this.#link)),
+      this.#read(isJournalNewest ? this.#tasksFile : plainFile(this.#oldTasksPath)),
       this.#read(plainFile(this.#mesh.path)),
     ]);
     this.#sequence = Math.max(...[all, tasks, mesh].map((kept) => kept?.sequence ?? 0));
@@ -144,18 +139,10 @@ export class MemoryFiles {
   async #writeTasks(): Promise<void> {
     const own = ownTasksOf(this.#init.facts.now);
     await this.#tasksFile.write(partsOf({ ...this.#head(0), ...own }));
-    if (!this.#isLinked) await this.#makeLink();
-    await replaceFile(this.#copy, this.#textOf(own));
-  }
-
-  /** From then on assigned.json counts. */
-  async #makeLink(): Promise<void> {
-    const temporary = `${this.#link}.link`;
-    for (const old of [temporary, this.#copy]) await rm(old, { force: true });
-    await symlink(this.#copy, temporary);
-    await rename(temporary, this.#link);
-    await syncEntries(dirname(this.#link));
-    this.#isLinked = true;
+    if (this.#hasRemovedOldTasks) return;
+    await rm(this.#oldTasksPath, { force: true });
+    await syncEntries(dirname(this.#oldTasksPath));
+    this.#hasRemovedOldTasks = true;
     // An earlier version's memory.json has tasks, which would grow old there.
     this.#meshOnDisk.markDirty();
   }
@@ -174,25 +161,14 @@ export class MemoryFiles {
   async stop(): Promise<void> {
     await this.#tasks.stop();
     await Promise.all([this.#meshOnDisk.stop(), this.#mesh.stop()]);
-    if (!this.#isLinked) return;
-    this.#isLinked = false;
-    const { facts, log } = this.#init;
-    try {
-      await this.#meshFile.checkpoint();
-      // A boot would remove the copy.
-      await replaceFile(this.#link, this.#textOf(ownTasksOf(facts.now)));
-    } catch (error) {
-      log.error("a file of the agent's is not written", { path: this.#link, error });
-    }
   }
 
   /** The node has left the cluster. */
   async forget(): Promise<void> {
     await this.idle();
-    this.#isLinked = false;
     await Promise.all([
       ...[this.#tasksFile, this.#meshFile].map((file) => file.remove()),
-      ...[this.#mesh.path, this.#link, this.#copy].map((path) => rm(path, { force: true })),
+      ...[this.#mesh.path, this.#oldTasksPath].map((path) => rm(path, { force: true })),
     ]);
   }
 
@@ -210,7 +186,7 @@ export class MemoryFiles {
     }
   }
 
-  #textOf({ mesh, ...rest }: Partial<AgentMemory>): string {
+  #textOf({ mesh, ...rest }: Partial<AgentState>): string {
     return withMesh({ ...this.#head(++this.#sequence), ...rest }, mesh).join();
   }
 

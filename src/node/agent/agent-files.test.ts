@@ -1,5 +1,13 @@
 import assert from "node:assert/strict";
-import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  existsSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, test } from "node:test";
@@ -16,8 +24,8 @@ import {
   mapServices,
   withOverlays,
 } from "../../shared/mesh/testing/mesh-parts.ts";
+import { AgentFiles, type AgentState } from "./agent-files.ts";
 import { FactTable } from "./facts.ts";
-import { type AgentMemory, MemoryFiles } from "./memory.ts";
 import type { EndpointOverride } from "./mesh/corrected-mesh.ts";
 import { FakeNode } from "./testing/fake-node.ts";
 import { makeMesh, makeTask } from "./testing/fakes.ts";
@@ -41,7 +49,7 @@ const LAN = makeOverlay({
   containers: [ENDPOINT],
 });
 const task = makeTask("t1");
-const known: AgentMemory = {
+const known: AgentState = {
   tasks: [task],
   statuses: { t1: task.status },
   drainingSince: { t1: 1_700_000_000_000 },
@@ -50,8 +58,8 @@ const known: AgentMemory = {
 
 const pathOf = (name: string) => join(directory, name);
 
-function open(facts = new FactTable(), nodeID = "n1"): MemoryFiles {
-  return new MemoryFiles({
+function open(facts = new FactTable(), nodeID = "n1"): AgentFiles {
+  return new AgentFiles({
     nodeID,
     path: pathOf("memory.json"),
     runDir: join(directory, "run"),
@@ -65,7 +73,7 @@ function setTasks(facts: FactTable, tasks: readonly Task[]): void {
 }
 
 /** Written as the daemon's end leaves it. */
-async function write(memory: AgentMemory): Promise<void> {
+async function write(memory: AgentState): Promise<void> {
   const { tasks, statuses, drainingSince = {}, mesh } = memory;
   const facts = new FactTable({ last: { statuses, drainingSince } });
   const files = open(facts);
@@ -140,9 +148,13 @@ test("a change of a task is soon on the disk, without the mesh", async () => {
   await eventually("the first write", () => existsSync(pathOf("memory.json")));
   setTasks(facts, [task, makeTask("t2")]);
   const written = () =>
-    existsSync(pathOf("tasks.json")) && readFileSync(pathOf("tasks.json"), "utf8");
-  await eventually("the tasks", () => written() && String(written()).includes('"t2"'));
-  assert.ok(!readFileSync(pathOf("tasks.json"), "utf8").includes('"mesh"'));
+    ["assigned.json", "assigned.json.journal"]
+      .map(pathOf)
+      .filter(existsSync)
+      .map((path) => readFileSync(path, "utf8"))
+      .join();
+  await eventually("the tasks", () => written().includes('"t2"'));
+  assert.ok(!written().includes('"mesh"'));
   assert.ok(!readFileSync(pathOf("memory.json"), "utf8").includes('"t2"'));
   assert.equal((await open().read())?.tasks.length, 2);
   await files.stop();
@@ -185,21 +197,7 @@ async function crashAfter(...assignments: readonly (readonly Task[])[]): Promise
 
 const jsonAt = (name: string) => JSON.parse(readFileSync(pathOf(name), "utf8"));
 
-/** Version 0.5.0 takes tasks.json, unless memory.json has a higher number or none. */
-function tasksOfPreviousRelease(): unknown {
-  const [all, own] = [jsonAt("memory.json"), jsonAt("tasks.json")];
-  return (own.sequence >= all.sequence ? own : all).tasks;
-}
-
-test("0.5.0 finds the newest tasks after a crash of the daemon, and after its end and a boot", async () => {
-  await crashAfter([task], [task, makeTask("t2")]);
-  assert.deepEqual(tasksOfPreviousRelease(), plain([task, makeTask("t2")]));
-  await write(known);
-  rmSync(pathOf("run"), { recursive: true });
-  assert.deepEqual(tasksOfPreviousRelease(), plain([task]));
-});
-
-test("the last written mesh survives a power failure, and 0.5.0 finds it after the daemon's end", async () => {
+test("the last written mesh survives a power failure", async () => {
   const facts = new FactTable();
   const files = open(facts);
   setTasks(facts, [task]);
@@ -210,19 +208,23 @@ test("the last written mesh survives a power failure, and 0.5.0 finds it after t
   rmSync(pathOf("run"), { recursive: true });
   assert.deepEqual(plain((await open().read())?.mesh), plain(makeMesh(8)));
   await files.stop();
-  assert.equal(jsonAt("memory.json").mesh.revision, 8);
 });
 
-test("tasks that 0.5.0 has written since count, until this version writes again", async () => {
+test("tasks that an earlier version has left count, until this version writes again", async () => {
   await crashAfter([task]);
-  const older = { ...jsonAt("tasks.json"), sequence: 90, tasks: [makeTask("t2")] };
-  rmSync(pathOf("tasks.json"));
+  const older = { ...jsonAt("assigned.json"), sequence: 90, tasks: [makeTask("t2")] };
   writeFileSync(pathOf("tasks.json"), JSON.stringify(older));
   writeFileSync(pathOf("memory.json"), JSON.stringify({ ...older, sequence: 89 }));
   assert.deepEqual((await open().read())?.tasks, plain(older.tasks));
   await crashAfter([makeTask("t3")]);
   assert.deepEqual((await open().read())?.tasks, plain([makeTask("t3")]));
   assert.equal(jsonAt("memory.json").tasks, undefined);
+});
+
+test("the link of a killed daemon of 0.6.0 hides no task after a boot", async () => {
+  await crashAfter([task]);
+  symlinkSync(pathOf("run/tasks.json"), pathOf("tasks.json"));
+  assert.deepEqual((await open().read())?.tasks, plain([task]));
 });
 
 test("a finished job does not run again after a power failure", async () => {
