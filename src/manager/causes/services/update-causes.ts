@@ -66,7 +66,7 @@ function rolledBack({ service, slots }: Subject): Cause {
     .flatMap(({ tasks }) => tasks)
     .filter((task) => task.specVersion.index !== service.specVersion.index);
   const { failure: recorded, cause: lack } = service.updateStatus ?? {};
-  // Managers of 0.5.0 record no failure.
+  // A status that 0.5.0 has stored names no failure.
   const rejected =
     recorded?.specVersion ??
     earlier.reduce((newest, task) => Math.max(newest, task.specVersion.index), 0);

@@ -42,6 +42,6 @@ export interface AcmeRenewAnswer {
 }
 
 export interface AcmeDNSAnswer {
-  /** Confirms the option. The command of 0.5.0 fails without it. */
+  /** Confirms the option. */
   readonly Wildcard?: true;
 }
