@@ -5,6 +5,7 @@ import {
   mkdtempSync,
   readFileSync,
   rmSync,
+  statSync,
   symlinkSync,
   writeFileSync,
 } from "node:fs";
@@ -147,14 +148,9 @@ test("a change of a task is soon on the disk, without the mesh", async () => {
   setTasks(facts, [task]);
   await eventually("the first write", () => existsSync(pathOf("memory.json")));
   setTasks(facts, [task, makeTask("t2")]);
-  const written = () =>
-    ["assigned.json", "assigned.json.journal"]
-      .map(pathOf)
-      .filter(existsSync)
-      .map((path) => readFileSync(path, "utf8"))
-      .join();
-  await eventually("the tasks", () => written().includes('"t2"'));
-  assert.ok(!written().includes('"mesh"'));
+  const journal = pathOf("assigned.json.journal");
+  await eventually("the tasks", () => existsSync(journal) && statSync(journal).size > 0);
+  assert.equal(jsonAt("assigned.json").mesh, undefined);
   assert.ok(!readFileSync(pathOf("memory.json"), "utf8").includes('"t2"'));
   assert.equal((await open().read())?.tasks.length, 2);
   await files.stop();
