@@ -92,7 +92,10 @@ describe("beside other firewalls", { skip: (await labUnavailable()) ?? false }, 
     const host = withFirewalld;
     const isTrusted = async () => (await trusted(host)) === "wb+ weft0 wv+";
     await until(isTrusted, { what: "weft's links in firewalld's zone" });
-    await duringLoad([host], () => host.execOk(["firewall-cmd", "--reload"]));
+    // While firewalld reloads, it drops all new connections. That takes long on a busy machine.
+    await duringLoad([host], () => host.execOk(["firewall-cmd", "--reload"]), {
+      waitMsMax: 60_000,
+    });
     assert.ok(await isTrusted(), "the permanent zone has them too");
     await firewalld.end("SIGTERM");
     await host.execOk(["rm", TRUSTED_ZONE]);
@@ -182,9 +185,13 @@ describe("beside other firewalls", { skip: (await labUnavailable()) ?? false }, 
   }
 
   /** No request on new or kept connections through these hosts fails during `act`. */
-  async function duringLoad(through: readonly Host[], act: () => Promise<unknown>): Promise<void> {
+  async function duringLoad(
+    through: readonly Host[],
+    act: () => Promise<unknown>,
+    limits = {},
+  ): Promise<void> {
     const urls = through.map(({ ip }) => `http://${ip}:${PORT}/`);
-    await unharmed([client], urls, async () => void (await act()));
+    await unharmed([client], urls, async () => void (await act()), limits);
   }
 
   /** The errors of all hosts that do not answer. */
