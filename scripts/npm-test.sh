@@ -1,5 +1,5 @@
 #!/bin/sh
-# `npm test`: the tests that need no root, and no package of the system.
+# `npm test`: the tests that need no root, and no package of the system. `npm test -- FILE…` runs only these files.
 set -eu
 system=/usr/sbin:/usr/bin:/sbin:/bin
 PATH=$PATH:$system
@@ -13,8 +13,10 @@ scripts/setup.sh deps
 # The tests expect the system's own programs. A closed directory, as after `su`, would turn "not found" into "permission denied".
 open=$(echo "$PATH" | tr : '\n' | while read -r directory; do [ ! -x "$directory/." ] || printf ':%s' "${directory:-.}"; done)
 node=$(PATH=$PWD/node_modules/.bin:$PATH command -v node)
+PATH=$PWD/node_modules/.bin:$system$open
+[ $# -eq 0 ] || exec "$node" test/run.ts "$@"
 status=0
-PATH=$PWD/node_modules/.bin:$system$open "$node" test/run.ts unit seeds || status=$?
+"$node" test/run.ts unit seeds || status=$?
 cat <<'END'
 
 These were the unit tests and a short simulation. The tests with a real kernel and real Docker Engines need root:
