@@ -75,6 +75,8 @@ export interface SimulationInit {
   readonly keepsRoles?: boolean | undefined;
   /** Connections may break while the cluster forms, so the script may begin before it is complete. */
   readonly hasFaultsInJoins?: boolean;
+  /** They replace the usual checks, for a script that destroys data on purpose. */
+  readonly checks?: typeof CHECKS;
   readonly onEntry?: ((entry: Entry) => void) | undefined;
 }
 
@@ -90,7 +92,7 @@ export async function simulate(
   if (onEntry !== undefined) world.history.listeners.add(onEntry);
   const error = await world
     .run(async () => {
-      const checks = CHECKS.map((check) => check(cluster));
+      const checks = (init.checks ?? CHECKS).map((check) => check(cluster));
       cluster.onStop = (program) => {
         try {
           for (const check of checks) check.beforeStop?.(program);

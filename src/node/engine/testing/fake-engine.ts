@@ -78,7 +78,7 @@ export class FakeEngine implements Engine {
   readonly graces: number[] = [];
   readonly containers = new Map<string, FakeContainer>();
   readonly networks = new Map<string, { subnet: string; ours: boolean }>();
-  readonly #volumes = new Set<string>();
+  #volumes = new Set<string>();
   resources: EngineDescription["resources"] = { nanoCPUs: 2_000_000_000, memoryBytes: 2 ** 31 };
   /** The managed plugins. Tests replace the list. */
   plugins: EngineDescription["engine"]["plugins"] = [];
@@ -328,6 +328,17 @@ export class FakeEngine implements Engine {
 
   removeVolume(name: string): void {
     if (this.#volumes.delete(name)) this.#events.emit({ kind: "volume" });
+  }
+
+  /** Returns the function that gives a stopped Engine its present volumes and containers back. */
+  saveDataRoot(): () => void {
+    const volumes = structuredClone(this.#volumes);
+    const containers = Array.from(this.containers.values(), (each) => ({ ...each }));
+    return () => {
+      this.#volumes = structuredClone(volumes);
+      this.containers.clear();
+      for (const each of containers) this.containers.set(each.state.containerID, { ...each });
+    };
   }
 
   /** The task's program ends by itself. */

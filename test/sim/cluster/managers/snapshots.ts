@@ -6,17 +6,15 @@ import { etcdOn } from "../etcd/program.ts";
 import { DATA_DIR, type SimNode } from "../node.ts";
 import { copyDatabase } from "../platform/sqlite.ts";
 
-const SNAPSHOT_DIR = "/var/snapshot";
-
 /** Returns the function that gives the host its present data back. The host must be off then. */
-export function takeSnapshot({ host }: SimNode): () => void {
+export function takeSnapshot({ host }: SimNode, directory = "/var/snapshot"): () => void {
   const files = host.disk.filesAt(DATA_DIR);
-  copyTree([files, DATA_DIR], [files, SNAPSHOT_DIR]);
+  copyTree([files, DATA_DIR], [files, directory]);
   // The model of etcd keeps its entries outside the files.
   const data = etcdOn(host)?.data;
   const before = { ...data };
   return () => {
-    copyTree([files, SNAPSHOT_DIR], [files, DATA_DIR]);
+    copyTree([files, directory], [files, DATA_DIR]);
     if (data !== undefined) Object.assign(data, before);
   };
 }

@@ -43,13 +43,26 @@ interface MoveScript {
   readonly to?: SimNode;
   /** The command dies if this resolves with true. Its rejection stands for a lost answer. */
   readonly onStep?: (step: MoveStep) => Promise<boolean>;
+  /** Stands for rsync between two hosts. Returns the function that completes the copy. */
+  readonly beginCopy?: (from: string, to: string) => () => void;
+}
+
+function checkedCopy(cluster: Cluster, volume: string): NonNullable<MoveScript["beginCopy"]> {
+  return (from, to) => {
+    const copies = [`${volume} on ${from}`, `${volume} on ${to}`] as const;
+    const complete = copiedDataOf(cluster).beginCopy(...copies);
+    return () => {
+      complete();
+      ledgerOf(cluster).copy(...copies);
+    };
+  };
 }
 
 /** Rejects with CommandError if the command fails or dies. */
 export async function move(
   cluster: Cluster,
   manager: SimNode,
-  { volume, to, onStep }: MoveScript,
+  { volume, to, onStep, beginCopy = checkedCopy(cluster, volume) }: MoveScript,
 ): Promise<void> {
   const { world } = cluster;
   const death = Promise.withResolvers<never>();
@@ -85,14 +98,10 @@ export async function move(
     };
     const copy = async () => {
       checkTasks();
-      const complete = copiedDataOf(cluster).beginCopy(
-        `${volume} on ${From}`,
-        `${volume} on ${To}`,
-      );
+      const complete = beginCopy(From, To);
       await world.sleep(COPY_MS);
       checkTasks();
       complete();
-      ledgerOf(cluster).copy(`${volume} on ${From}`, `${volume} on ${To}`);
     };
     return {
       check: async () => 0,

@@ -1,0 +1,202 @@
+/** The actions on hosts: outages, disks, snapshots, restores and new installations. */
+import { CONTENT } from "../../../src/daemon/recovery/backup-archive.ts";
+import { continueFromBackup } from "../../../src/daemon/recovery/restore.ts";
+import { Violation } from "../cluster/checks/check.ts";
+import { takeSnapshot } from "../cluster/managers/snapshots.ts";
+import { DATA_DIR } from "../cluster/node.ts";
+import { join, LISTEN_ADDR, removeNode } from "../cluster/operations/nodes.ts";
+import type { Action, Actions } from "./action.ts";
+import { choosePolicy, deploy } from "./commands.ts";
+import { type Site, type SiteHost, VOLUME } from "./site.ts";
+
+const OFF_MS = 5_000;
+const START_MS_MAX = 60_000;
+
+export const HOST_WORK: Actions = {
+  off: onHost("outage", 2, isRunningWorker, async (_, { node }) => node.powerOff()),
+  "stop-weft": onHost("outage", 1, isRunningWorker, (_, { node }) => node.stopDaemon()),
+  start: {
+    weight: 4,
+    isOnHost: true,
+    isPossible: (site, host) => !isRunning(site, host),
+    run: start,
+  },
+  reboot: onHost("outage", 1, isRunning, (site, host) => whileOff(site, host, () => {})),
+  prune: onHost("disk", 2, hasUnusedCopy, prune),
+  unmount: onHost("disk", 2, isMounted, (site, host) =>
+    whileOff(site, host, () => {
+      host.unmounted = host.saveDisk();
+      host.emptyDisk.putBack();
+    }),
+  ),
+  mount: onHost(
+    "disk",
+    3,
+    (site, host) => !isMounted(site, host),
+    (site, host) => whileOff(site, host, () => replaceDisk(site, host, host.unmounted)),
+  ),
+  "lose-disk": onHost("disk", 0.5, isMounted, (site, host) =>
+    whileOff(site, host, () => replaceDisk(site, host, host.emptyDisk)),
+  ),
+  snapshot: { weight: 2, topic: "snapshot", isPossible: isWhole, run: snapshotHosts },
+  revert: onHost("snapshot", 3, hasSnapshot, (site, host) =>
+    whileOff(site, host, () => {
+      host.snapshot?.putStateBack();
+      replaceDisk(site, host, host.snapshot?.disk);
+    }),
+  ),
+  /** The snapshot leaves out the data disk. */
+  "revert-state": onHost("snapshot", 2, hasSnapshot, (site, host) =>
+    whileOff(site, host, () => host.snapshot?.putStateBack()),
+  ),
+  backup: { weight: 1, topic: "restore", isPossible: isWhole, run: backUp },
+  restore: { weight: 1.5, topic: "restore", isPossible: canRestore, run: restore },
+  /** The manual's steps, up to the start of the workers. */
+  "restore-deploy": {
+    weight: 1.5,
+    topic: "restore",
+    isPossible: canRestore,
+    async run(site) {
+      for (const host of site.hosts)
+        if (isRunningWorker(site, host) && host.databases.length > 0) await host.node.stopDaemon();
+      await restore(site);
+      await deploy(site);
+    },
+  },
+  replace: onHost(
+    "rejoin",
+    1,
+    (site, host) => host !== site.manager,
+    async (site, host) => {
+      await removeNode(site.cluster, site.random, host.node.nodeID);
+      site.giveUpCopy(host);
+      await reset(site, host);
+      await join(site.cluster, site.random, host.node, "Worker");
+    },
+  ),
+  rebuild: { weight: 1, topic: "rejoin", isPossible: isWhole, run: rebuild },
+};
+
+function onHost(
+  topic: NonNullable<Action["topic"]>,
+  weight: number,
+  isPossible: NonNullable<Action["isPossible"]>,
+  run: Action["run"],
+): Action {
+  return { topic, weight, isOnHost: true, isPossible, run };
+}
+
+function isRunning(_: Site, { node }: SiteHost): boolean {
+  return node.daemon !== undefined;
+}
+
+function isRunningWorker(site: Site, host: SiteHost): boolean {
+  return host !== site.manager && isRunning(site, host);
+}
+
+function isMounted(_: Site, { unmounted }: SiteHost): boolean {
+  return unmounted === undefined;
+}
+
+function isWhole(site: Site): boolean {
+  return site.hosts.every((host) => isRunning(site, host) && isMounted(site, host));
+}
+
+function hasUnusedCopy(_: Site, { node: { host, engine } }: SiteHost): boolean {
+  return host.isUp && engine.hasVolume(VOLUME) && engine.programs.size === 0;
+}
+
+/** A host that loses its state while its disk is away keeps no trace of its rows, so the operator mounts the disk first. */
+function hasSnapshot(site: Site, host: SiteHost): boolean {
+  return host.snapshot !== undefined && isMounted(site, host);
+}
+
+function canRestore(site: Site): boolean {
+  return site.backup !== undefined && isMounted(site, site.manager);
+}
+
+async function start({ cluster }: Site, { node }: SiteHost): Promise<void> {
+  node.powerOn();
+  node.startDaemon();
+  const problem = await cluster.until(START_MS_MAX, () =>
+    node.weft === undefined ? `no start: the daemon of ${node.name} does not answer` : undefined,
+  );
+  if (problem !== undefined) throw new Violation(problem);
+}
+
+async function whileOff(site: Site, host: SiteHost, work: () => unknown): Promise<void> {
+  host.node.powerOff();
+  await site.cluster.world.sleep(OFF_MS);
+  await work();
+  await start(site, host);
+}
+
+/** `docker system prune --volumes`. */
+async function prune(site: Site, host: SiteHost): Promise<void> {
+  const { engine, services } = host.node;
+  await services.call(async () => {
+    for (const id of Array.from(engine.containers.keys()))
+      if (engine.programs.size === 0) await engine.remove(id);
+    if (engine.containers.size > 0) return;
+    site.giveUpCopy(host, (row) => host.rows.has(row));
+    host.rows.clear();
+    engine.removeVolume(VOLUME);
+  });
+}
+
+/** The operator destroys the rows that the other disk lacks. */
+function replaceDisk(site: Site, host: SiteHost, disk = host.emptyDisk): void {
+  site.giveUpCopy(host, (row) => host.has(row) && !disk.rows.has(row));
+  host.unmounted = undefined;
+  disk.putBack();
+}
+
+async function snapshotHosts({ hosts }: Site): Promise<void> {
+  for (const host of hosts)
+    host.snapshot = { putStateBack: takeSnapshot(host.node), disk: host.saveDisk() };
+}
+
+async function backUp(site: Site): Promise<void> {
+  site.backup = takeSnapshot(site.manager.node, "/var/backup");
+}
+
+/** `weft reset --force` and `weft restore` on the manager's host. */
+function restore(site: Site): Promise<void> {
+  const { node } = site.manager;
+  return whileOff(site, site.manager, async () => {
+    site.backup?.();
+    removeState(site.manager, CONTENT);
+    node.powerOn();
+    node.daemon?.kill();
+    const command = node.host.spawn("weft restore", () => {});
+    const init = { dataDir: DATA_DIR, clock: command.clock, log: command.log };
+    await command.call(() => continueFromBackup(init, { nodeID: node.nodeID, isLocked: false }));
+    command.kill();
+  });
+}
+
+function removeState({ node }: SiteHost, kept: readonly string[] = []): void {
+  const files = node.host.disk.filesAt(DATA_DIR);
+  for (const name of files.readdir(DATA_DIR))
+    if (!kept.includes(name)) files.rm(`${DATA_DIR}/${name}`, { recursive: true });
+  files.fsync(files.open(DATA_DIR));
+  node.engine.containers.clear();
+}
+
+/** `weft reset --force`. The host becomes another node, so the operator discards the snapshots and the backup. */
+function reset(site: Site, host: SiteHost): Promise<void> {
+  site.backup = undefined;
+  for (const each of site.hosts) each.snapshot = undefined;
+  return whileOff(site, host, () => removeState(host));
+}
+
+/** A new cluster on the same hosts, without a backup. */
+async function rebuild(site: Site): Promise<void> {
+  const { cluster, random, hosts, manager } = site;
+  await Promise.all(hosts.map((host) => reset(site, host)));
+  const AdvertiseAddr = manager.node.host.address;
+  await site.ask("POST", "/swarm/init", { ListenAddr: LISTEN_ADDR, AdvertiseAddr });
+  await choosePolicy(site);
+  for (const host of hosts) if (host !== manager) await join(cluster, random, host.node, "Worker");
+  await deploy(site);
+}

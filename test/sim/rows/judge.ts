@@ -1,0 +1,93 @@
+/**
+ * The promise: each acknowledged row is in a copy that serves, or `weft why` fails and names a copy that has it. The judge
+ * reads only Docker's API, `weft why` and the disks, so it knows nothing of Weft's records.
+ */
+import type { WhyAnswer } from "../../../src/daemon/api/weft/reports/why-answer.ts";
+import { Violation } from "../cluster/checks/check.ts";
+import type { Program } from "../cluster/edges/programs.ts";
+import { type Row, type Site, type SiteHost, VOLUME } from "./site.ts";
+
+const ROW_MS = 1_000;
+/** The time for the nodes' reports to arrive, and for a task to start. */
+const NOTICE_MS = 15_000;
+
+/** Each database that listens acknowledges rows, whether a manager knows of it or not. */
+export async function keepWriting(site: Site): Promise<never> {
+  for (;;) {
+    for (const host of site.hosts) {
+      const services = [...new Set(host.databases.map(({ service }) => service))];
+      if (services.length > 1 && site.setting.policy === "stay")
+        throw new Violation(`two writers: ${services.join(" and ")} run on ${host.name}`);
+      for (const program of host.databases) if (program.isListening) commit(site, host, program);
+    }
+    await site.cluster.world.sleep(ROW_MS);
+  }
+}
+
+function commit(site: Site, host: SiteHost, program: Program): void {
+  const hasMainRows = [...host.rows].some((row) => site.owed.has(row) && !row.isOfAddedReplica);
+  const row = { isOfAddedReplica: site.hasGrown && !hasMainRows };
+  host.rows.add(row);
+  if (!site.abandoned.has(program)) site.owed.add(row);
+  site.cluster.count("rows");
+}
+
+export async function judge(site: Site): Promise<void> {
+  const { world } = site.cluster;
+  const deadline = world.now + NOTICE_MS;
+  for (let found = await breach(site); found !== undefined; found = await breach(site)) {
+    if (world.now >= deadline) throw new Violation(found);
+    await world.sleep(NOTICE_MS / 5);
+  }
+}
+
+/** Resolves with the number of replicas that the user wants. */
+export async function noteReplicas(site: Site): Promise<number> {
+  const replicas = (await site.services()).map(({ Mode }) => Mode.Replicated?.Replicas ?? 0);
+  const wanted = Math.max(0, ...replicas);
+  const running = site.hosts.flatMap(({ databases }) => databases).length;
+  site.hasGrown = wanted > 1 || (site.hasGrown && running > 1);
+  if (wanted < 2) site.giveUp((row) => row.isOfAddedReplica);
+  return wanted;
+}
+
+async function breach(site: Site): Promise<string | undefined> {
+  const wanted = await noteReplicas(site);
+  const serving = await servingHosts(site);
+  const { Services } = await site.ask<WhyAnswer>("GET", "/weft/why");
+  const problems = Services.flatMap(({ Causes }) => Causes.map((it) => `${it.Problem}. ${it.Fix}`));
+  const why = problems.join(" | ") || "no problem";
+  // No client gets a wrong answer then, and the obstacle need not be the volume.
+  if (serving.length === 0)
+    return wanted > 0 && problems.length === 0 ? "silent wait: no copy serves" : undefined;
+  const named = new Set(
+    problems
+      .filter((text) => text.includes(VOLUME))
+      .flatMap((text) => text.match(/\bn\d\b/g) ?? []),
+  );
+  const holdersOf = (row: Row) => site.hosts.filter((host) => host.has(row));
+  // Each host of a global service has a database of its own.
+  const isAskedFor = (row: Row) =>
+    site.setting.mode === "replicated" || serving.some((host) => host.has(row));
+  const hidden = [...site.owed].filter(
+    (row) =>
+      isAskedFor(row) &&
+      !serving.some(({ rows }) => rows.has(row)) &&
+      !holdersOf(row).some(({ name }) => named.has(name)),
+  );
+  if (hidden.length === 0) return undefined;
+  return `hidden rows: the database on ${namesOf(serving)} lacks ${hidden.length} of ${site.owed.size} rows, which are on ${namesOf(hidden.flatMap(holdersOf))}. 'weft why' says: ${why}`;
+}
+
+/** The hosts whose database runs, and is wanted in `docker service ps`. */
+async function servingHosts(site: Site): Promise<readonly SiteHost[]> {
+  const tasks = await site.ask<{ ID: string; DesiredState: string }[]>("GET", "/tasks");
+  const serves = ({ config, isListening }: Program) =>
+    isListening &&
+    tasks.some((task) => task.ID === config.taskID && task.DesiredState === "running");
+  return site.hosts.filter(({ databases }) => databases.some(serves));
+}
+
+function namesOf(hosts: readonly SiteHost[]): string {
+  return [...new Set(hosts.map(({ name }) => name))].join(", ") || "no host";
+}
