@@ -14,7 +14,7 @@ import { Deadlines, Delays, type Moment } from "./delays.ts";
 import { jobStep } from "./jobs/jobs.ts";
 import { successStep } from "./jobs/run-success.ts";
 import { scheduleStep } from "./jobs/scheduled-runs.ts";
-import { failoverStep } from "./placement/failover.ts";
+import { failoverStep } from "./placement/failover-step.ts";
 import { globalRules, slotsOnNodes } from "./placement/global.ts";
 import { withVolumes } from "./placement/lost-volumes.ts";
 import { atEarlierHomes, replicatedRules, slotsOfReplicas } from "./placement/replicated.ts";

@@ -8,7 +8,8 @@ type Fix = (task: Task, named: string) => string;
 const MISSING_FIXES: Readonly<Record<MissingKind, string>> = {
   image:
     "Check the image's name and tag. Build it on a manager and deploy it there, or push it to a registry. Use --with-registry-auth if it is private.",
-  mount: "Create the mount's source on each node that may run the task, or correct its path.",
+  mount:
+    "If the source is on a disk or a shared file system, mount that on the node. Otherwise correct the path, or create it on each node that may run the task. A new directory has none of the service's data.",
   command: "Correct the command or the entrypoint. It must exist in the image and be executable.",
   device:
     "Add a constraint that selects the nodes with the device and its driver, or correct its name.",
@@ -42,11 +43,6 @@ const FIXES: readonly (readonly [RegExp, Fix])[] = [
   [
     /range of CPUs is from [\d.]+ to (\d+)/i,
     (task, cpus) => `Run ${changed(task, "--limit-cpu", cpus)}.`,
-  ],
-  [
-    /bind source path does not exist: (?!\/dev\/)(\/.*)/,
-    (_, path) =>
-      `${MISSING_FIXES.mount} For a directory, run ${command("mkdir", "-p", path)} there.`,
   ],
   [
     /mount a directory onto a file/,

@@ -11,7 +11,8 @@ import {
   isWanted,
   phaseOf,
 } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { awaitsNodeIn, failoverStep } from "../placement/failover.ts";
+import { awaitsNodeIn } from "../placement/failover.ts";
+import { failoverStep } from "../placement/failover-step.ts";
 import { globalRules, takesGlobalTask } from "../placement/global.ts";
 import { replicatedRules } from "../placement/replicated.ts";
 import {

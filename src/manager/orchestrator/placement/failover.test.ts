@@ -257,6 +257,79 @@ test("the service returns to its data although it was updated elsewhere meanwhil
   assert.deepEqual([cluster.spread("db"), only(cluster).spec.containerSpec.image], ["n1:1", "v2"]);
 });
 
+const BIND: Mount = { type: "bind", source: "/mnt/share/db", target: "/data" };
+
+for (const [what, labels, mounts, spread] of [
+  ["a bind mount leaves", {}, [BIND], "n2:1"],
+  ["a local volume stays on", {}, [BIND, VOLUME], ""],
+  ['a bind mount and "never" stays on', after("never"), [BIND], ""],
+] as const) {
+  test(`a task with ${what} a node that rejects it`, async () => {
+    await using cluster = await database({ labels }, mounts);
+    cluster.rejecting.add("n1");
+    await cluster.endTask(only(cluster).id, "failed");
+    await cluster.advance(5_000);
+    await cluster.advance(5_000);
+    assert.equal(cluster.spread("db"), spread);
+  });
+}
+
+/** Replaces the task of n1 on n2, and lets n1 boot. Returns the replacement. */
+async function bootAfterFailover(
+  cluster: SimulatedCluster,
+  end: "crash" | "shutdown",
+  beforeBoot: () => void,
+): Promise<Task> {
+  const { id } = only(cluster);
+  if (end === "shutdown") await shutDown(cluster);
+  else await cluster.changeNode("n1", { state: "down" });
+  await assertMovesAfter(cluster, WAIT_MS);
+  const replacement = only(cluster);
+  beforeBoot();
+  await cluster.changeNode("n1", { state: "ready" });
+  await cluster.endTask(id, "failed");
+  return replacement;
+}
+
+const unended = (cluster: SimulatedCluster) => tasksOf(cluster).filter((task) => !hasEnded(task));
+
+for (const end of ["crash", "shutdown"] as const) {
+  test(`a host that lacks a bind mount after a ${end} leaves the replacement running`, async () => {
+    await using cluster = await database({}, [BIND]);
+    const replacement = await bootAfterFailover(cluster, end, () => cluster.rejecting.add("n1"));
+    await cluster.advance(DAY_MS);
+    assert.deepEqual(unended(cluster), [replacement]);
+  });
+
+  test(`after a ${end}, a task with a bind mount is prepared, and starts when its replacement has ended`, async () => {
+    await using cluster = await database({}, [BIND]);
+    const replacement = await bootAfterFailover(cluster, end, () => cluster.pulled.add("v1"));
+    await cluster.restart();
+    await cluster.advance(DAY_MS);
+    assert.deepEqual(cluster.running("db"), [replacement]);
+    cluster.slow.add("n2");
+    cluster.pulled.clear();
+    await cluster.settle();
+    assert.equal(cluster.spread("db"), "");
+    cluster.slow.clear();
+    await cluster.settle();
+    assert.deepEqual([cluster.spread("db"), unended(cluster).length], ["n1:1", 1]);
+  });
+}
+
+test("a task with a bind mount that has outlived a partition takes its slot back", async () => {
+  await using cluster = await database({}, [BIND]);
+  const { id } = only(cluster);
+  await cluster.changeNode("n1", { state: "down" });
+  await assertMovesAfter(cluster, WAIT_MS);
+  await cluster.changeNode("n1", { state: "ready" });
+  await cluster.advance(5_000);
+  assert.deepEqual(
+    unended(cluster).map((task) => task.id),
+    [id],
+  );
+});
+
 const NFS = { driverConfig: { options: { type: "nfs", o: "addr=10.0.0.9", device: ":/db" } } };
 
 for (const [what, mount, isDrained] of [

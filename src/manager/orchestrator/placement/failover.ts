@@ -3,67 +3,18 @@
  * the same node. It takes its slot back from a replacement (docs/internals/decisions/0018).
  */
 import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
-import { nodeStateOf, presenceIn } from "../../../shared/cluster/nodes/node-state.ts";
+import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Node, Orchestration, Task } from "../../../shared/cluster/objects.ts";
 import {
   awaitsNode,
   failoverMsOf,
-  isJobOutcomeUnknown,
-  makesHome,
   mayReclaimSlot,
 } from "../../../shared/cluster/tasks/failover.ts";
-import { isWanted, phaseOf } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { homesOf } from "../../local-volumes/task-place.ts";
-import { hasClaimOn } from "../../local-volumes/volume-claims.ts";
-import type { PlacementRules, ServiceContext } from "../service-context.ts";
-import { afterEnding } from "../slots/slot-state.ts";
-import { changedTasks, slotsOf } from "../slots/slots.ts";
+import type { ServiceContext } from "../service-context.ts";
 
-/** Gives up tasks whose wait is over, and stops the replacements of tasks that have returned with their data. */
-export function failoverStep(
-  context: ServiceContext,
-  tasks: readonly Task[],
-  { mustLeave }: Pick<PlacementRules, "mustLeave">,
-): readonly Task[] {
-  const isBack = (task: Task) =>
-    mayReclaimSlot(task, nodeOf(context, task)) &&
-    presenceIn(context.nodes, task) !== "absent" &&
-    !mustLeave(task);
-  const replacements = slotsOf(tasks).flatMap(({ wanted }) => {
-    const original = wanted.length > 1 ? wanted.find(isBack) : undefined;
-    return original === undefined ? [] : wanted.filter((task) => task !== original);
-  });
-  const left = afterEnding(tasks, { kind: "reclaimed", tasks: replacements });
-  return changedTasks(left, (task) => noteWait(context, noteHome(context, task)));
-}
-
-function noteHome(context: ServiceContext, task: Task): Task {
-  if (task.slot === undefined || task.orchestration?.isAtHome === true) return task;
-  const node = nodeOf(context, task);
-  const hasHome =
-    task.status.state === "running"
-      ? makesHome(task)
-      : isWanted(task) && node !== undefined && hasClaimOn(node, task);
-  return hasHome ? noted(task, { isAtHome: true }) : task;
-}
-
-function noteWait({ nodes, deadlines }: ServiceContext, task: Task): Task {
-  const { slot, nodeID, desiredState, orchestration } = task;
-  if (slot === undefined || nodeID === undefined || phaseOf(task) === "history") return task;
-  if (presenceIn(nodes, task) !== "absent") {
-    if (orchestration?.isGivenUp !== true) return task;
-    const { isGivenUp: _isGivenUp, ...rest } = orchestration;
-    return { ...task, orchestration: rest };
-  }
-  if (orchestration?.isGivenUp === true) return task;
-  const hasNoData = desiredState === "ready" && orchestration?.isAtHome !== true;
-  const isWaitOver =
-    hasNoData ||
-    !awaitsNode(task, nodes.get(nodeID)) ||
-    (!isJobOutcomeUnknown(task, nodes.get(nodeID)) &&
-      deadlines.hasLasted(nodeID, failoverMsOf(task, nodes.get(nodeID))));
-  return isWaitOver ? noted(task, { isGivenUp: true }) : task;
-}
+/** A node that has returned reports ended tasks within this time. After a reboot all of its tasks have ended. */
+export const RETURNED_MS_MAX = 5_000;
 
 /** Binds a new task to its predecessor's node, if the slot has its data there. */
 export function atHomeOf(predecessor: Task | undefined, task: Task): Task {
@@ -104,10 +55,10 @@ export function mayReclaimSlotIn(context: ServiceContext, task: Task): boolean {
   return mayReclaimSlot(task, nodeOf(context, task));
 }
 
-function nodeOf({ nodes }: ServiceContext, task: Task): Node | undefined {
+export function nodeOf({ nodes }: ServiceContext, task: Task): Node | undefined {
   return nodes.get(task.nodeID ?? "");
 }
 
-function noted(task: Task, notes: Orchestration): Task {
+export function noted(task: Task, notes: Orchestration): Task {
   return { ...task, orchestration: { ...task.orchestration, ...notes } };
 }

@@ -17,8 +17,8 @@ export function replicatedRules(context: ServiceContext): PlacementRules {
   return {
     mustLeave: (task) => {
       if (task.nodeID === undefined || awaitsNodeIn(context, task)) return false;
-      if (task.orchestration?.isDismissed === true) return true;
-      const { nodeID } = task;
+      const { nodeID, orchestration } = task;
+      if (orchestration?.isDismissed === true || orchestration?.isGivenUp === true) return true;
       const node = nodes.get(nodeID);
       if (node === undefined || presenceOf(task, node) !== "present") return true;
       if (node.spec.availability === "drain" || isRefusedAtHome(context, task, node)) return true;

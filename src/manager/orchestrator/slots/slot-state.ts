@@ -32,7 +32,7 @@ const ENDINGS = {
   repeating: "remove",
   /** The latest version can start as soon as these serving tasks of earlier versions have stopped. */
   obstructing: "shutdown",
-  /** The tasks have replaced one that has now returned with the slot's data. */
+  /** The node with the slot's data has returned. The tasks are its task's replacements, or cannot continue there. */
   reclaimed: "shutdown",
   /** The service has no such slot any more: it has shrunk, is held or is gone. */
   surplus: "remove",

@@ -34,7 +34,8 @@ export function startIn(context: SlotContext, slot: Slot): SlotState | undefined
 /** Whether no other task of the slot has to stop or return first. */
 function isSlotFree(context: SlotContext, task: Task, slot: Slot): boolean {
   const { deadlines, nodes, service } = context;
-  if (task.orchestration?.isAtHome === true && presenceIn(nodes, task) === "absent") return false;
+  const { isAtHome, isGivenUp } = task.orchestration ?? {};
+  if (isAtHome && (isGivenUp || presenceIn(nodes, task) === "absent")) return false;
   if (slot.tasks.some((other) => other !== task && awaitsNodeIn(context, other))) return false;
   if (isOneShotService(task) && !mayFollow(context, task, slot)) return false;
   if (isStopFirst(service) && slot.wanted.some((old) => stopsFirst(context, old, task)))

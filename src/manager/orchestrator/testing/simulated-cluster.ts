@@ -51,6 +51,8 @@ export class SimulatedCluster {
   readonly listening = new Map<string, Listening>();
   /** Images that are in no registry. */
   readonly missing = new Set<string>();
+  /** Nodes that reject every task, as without the source of a bind mount. */
+  readonly rejecting = new Set<string>();
   /** Images that are still being pulled. */
   readonly pulled = new Set<string>();
   /** Nodes that do not act yet, as with a busy Engine. */
@@ -282,7 +284,8 @@ export class SimulatedCluster {
     if (mustStop(desired)) return task.status.unhealthy === true ? "failed" : "shutdown";
     if (state === "assigned") return "preparing";
     if (state === "preparing" && this.pulled.has(image)) return undefined;
-    if (state === "preparing") return this.missing.has(image) ? "rejected" : "ready";
+    if (state === "preparing")
+      return this.missing.has(image) || this.rejecting.has(node.id) ? "rejected" : "ready";
     if (state === "ready" && desired !== "running") return undefined;
     const listening = this.listening.get(image);
     if (state !== "ready" && listening === undefined) return undefined;

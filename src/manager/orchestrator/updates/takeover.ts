@@ -17,15 +17,12 @@ import { followedVolumesOf } from "../../../shared/cluster/volumes/local-volumes
 import { hasClaimOn } from "../../local-volumes/volume-claims.ts";
 import { staysWithVolumes } from "../../local-volumes/volume-policy.ts";
 import { FreedRoom } from "../../scheduler/freed-room.ts";
-import { awaitsNodeIn } from "../placement/failover.ts";
+import { awaitsNodeIn, RETURNED_MS_MAX } from "../placement/failover.ts";
 import { isDirty, type ServiceContext, type SlotContext } from "../service-context.ts";
 import { isRestartDelayOver } from "../slots/restart-policy.ts";
 import type { SlotState } from "../slots/slot-state.ts";
 import { isCompleteJob, type Slot, slotsOf } from "../slots/slots.ts";
 import { isRefusalFinal, ROOM_POLL_MS } from "./missing-room.ts";
-
-/** A node that has returned reports ended tasks within this time. After a reboot all of its tasks have ended. */
-const RETURNED_MS_MAX = 5_000;
 
 /** A slot has two tasks of one version when a node returns. It may also have the replacement of an abandoned update. */
 export function duplicatesIn(context: SlotContext, slot: Slot): SlotState | undefined {

@@ -1,0 +1,123 @@
+/** Records each task's home and its wait for an absent node, and decides what happens when that node returns. */
+import { presenceIn } from "../../../shared/cluster/nodes/node-state.ts";
+import type { Orchestration, Task } from "../../../shared/cluster/objects.ts";
+import { isOneShot } from "../../../shared/cluster/services/one-shot.ts";
+import {
+  awaitsNode,
+  failoverMsOf,
+  isJobOutcomeUnknown,
+  makesHome,
+  mayReclaimSlot,
+} from "../../../shared/cluster/tasks/failover.ts";
+import {
+  isHealthy,
+  isPrepared,
+  isWanted,
+  phaseOf,
+} from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { followedVolumesOf } from "../../../shared/cluster/volumes/local-volumes.ts";
+import { hasClaimOn } from "../../local-volumes/volume-claims.ts";
+import type { PlacementRules, ServiceContext } from "../service-context.ts";
+import { moved } from "../slots/new-tasks.ts";
+import { afterEnding } from "../slots/slot-state.ts";
+import { changedTasks, isStored, type Slot, slotsOf } from "../slots/slots.ts";
+
+import { atHomeOf, nodeOf, noted, RETURNED_MS_MAX } from "./failover.ts";
+
+/** Gives up tasks whose wait is over, and stops the replacements of tasks that have returned with their data. */
+export function failoverStep(
+  context: ServiceContext,
+  tasks: readonly Task[],
+  { mustLeave }: Pick<PlacementRules, "mustLeave">,
+): readonly Task[] {
+  const isBack = (task: Task) =>
+    mayReclaimSlot(task, nodeOf(context, task)) &&
+    presenceIn(context.nodes, task) !== "absent" &&
+    !mustLeave(withoutNote(task, "isGivenUp"));
+  const returns = slotsOf(tasks).flatMap((slot) => {
+    const original = slot.wanted.length > 1 ? slot.wanted.find(isBack) : undefined;
+    return original === undefined ? [] : returnOf(context, slot, original, { mustLeave });
+  });
+  const left = afterEnding(tasks, {
+    kind: "reclaimed",
+    tasks: returns.flatMap(({ ended }) => ended),
+  });
+  const waiting = new Set(returns.flatMap((each) => each.waiting ?? []));
+  const known = changedTasks(left, (task) =>
+    waiting.has(task) ? task : noteWait(context, noteHome(context, task)),
+  );
+  const added = [...waiting].filter((task) => !isStored(task));
+  return added.length === 0 ? known : known.concat(added);
+}
+
+interface Return {
+  readonly ended: readonly Task[];
+  /** A task on the returned node that stays given up, because its container may not exist. */
+  readonly waiting?: Task;
+}
+
+/** A host may boot without the source of a bind mount. So a started replacement stops only for a container that exists. */
+function returnOf(
+  context: ServiceContext,
+  slot: Slot,
+  task: Task,
+  { mustLeave }: Pick<PlacementRules, "mustLeave">,
+): Return {
+  const { nodeID = "", status, orchestration } = task;
+  const reclaimed = { ended: slot.wanted.filter((other) => other !== task) };
+  const undecided = { ended: [], waiting: task };
+  const runsElsewhere = (other: Task) =>
+    other.nodeID !== nodeID &&
+    (isHealthy(other) || other.status.state === "starting") &&
+    !mustLeave(other);
+  const isDone = status.state === "complete" && isOneShot(task);
+  if (hasFixedHome(task) || isDone || !slot.wanted.some(runsElsewhere)) return reclaimed;
+  if (status.state === "running")
+    return context.deadlines.hasLasted(nodeID, RETURNED_MS_MAX) ? reclaimed : undecided;
+  // The Engine checks the mounts when it creates a container, so one from before the absence proves nothing.
+  if (orchestration?.wasAway === true) {
+    const successor = atHomeOf(task, moved(context, task, slot, "ready"));
+    return { ended: [task], waiting: noted(successor, { isGivenUp: true }) };
+  }
+  if (phaseOf(task) === "exited") return { ended: [task] };
+  return isPrepared(task) ? reclaimed : undecided;
+}
+
+/** Whether the task's node stays its home even if it rejects the task. A bind mount may be storage that all hosts share. */
+function hasFixedHome(task: Task): boolean {
+  return (
+    followedVolumesOf(task).some(({ isWritten }) => isWritten) ||
+    !Number.isFinite(failoverMsOf(task))
+  );
+}
+
+function noteHome(context: ServiceContext, task: Task): Task {
+  if (task.status.state === "rejected" && !hasFixedHome(task)) return withoutNote(task, "isAtHome");
+  if (task.slot === undefined || task.orchestration?.isAtHome === true) return task;
+  const node = nodeOf(context, task);
+  const hasHome =
+    task.status.state === "running"
+      ? makesHome(task)
+      : isWanted(task) && node !== undefined && hasClaimOn(node, task);
+  return hasHome ? noted(task, { isAtHome: true }) : task;
+}
+
+function noteWait({ nodes, deadlines }: ServiceContext, task: Task): Task {
+  const { slot, nodeID, desiredState, orchestration } = task;
+  if (slot === undefined || nodeID === undefined || phaseOf(task) === "history") return task;
+  if (presenceIn(nodes, task) !== "absent") return withoutNote(task, "isGivenUp");
+  if (orchestration?.isGivenUp === true) return task;
+  const hasNoData = desiredState === "ready" && orchestration?.isAtHome !== true;
+  const isWaitOver =
+    hasNoData ||
+    !awaitsNode(task, nodes.get(nodeID)) ||
+    (!isJobOutcomeUnknown(task, nodes.get(nodeID)) &&
+      deadlines.hasLasted(nodeID, failoverMsOf(task, nodes.get(nodeID))));
+  return isWaitOver ? noted(task, { isGivenUp: true }) : task;
+}
+
+function withoutNote(task: Task, note: keyof Orchestration): Task {
+  if (task.orchestration?.[note] === undefined) return task;
+  const { [note]: _note, ...orchestration } = task.orchestration;
+  return { ...task, orchestration };
+}
