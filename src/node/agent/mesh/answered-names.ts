@@ -15,7 +15,6 @@ import {
   type MeshService,
   type OverlayNetwork,
   type PublishedTask,
-  usesLastResort,
 } from "../../../shared/mesh/mesh.ts";
 import {
   isDomainName,
@@ -125,9 +124,9 @@ const overlayServiceGroups = onceForEach((service: MeshService): readonly NameGr
   ];
 });
 
-/** A client cannot wait at a task's own address as it does at a virtual IP. So it waits for the name. */
+/** An empty answer would fail the client, so it waits until the next task has an address. */
 function delayOf(service: MeshService): Pick<NameEntry, "delayed" | "members"> {
-  if (!service.awaited && !usesLastResort(service)) return {};
+  if (!service.awaited) return {};
   return { delayed: true, ...present({ members: service.endpoints.flatMap(addressesOf) }) };
 }
 

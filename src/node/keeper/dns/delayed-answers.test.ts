@@ -8,7 +8,7 @@ import { NameIndex } from "./name-index.ts";
 import type { NameEntry } from "./name-sets.ts";
 
 const TASK = "10.0.1.5";
-const STARTING = { delayed: true, addresses: [TASK], members: [TASK] } as const;
+const EXPECTED = { delayed: true, members: [TASK] } as const;
 
 function setUp(first: Omit<NameEntry, "names">) {
   const clock = new FakeClock();
@@ -30,26 +30,30 @@ function setUp(first: Omit<NameEntry, "names">) {
   return { clock, set, ask };
 }
 
-test("a query waits while its service has no task or only a starting one, and gets the task that serves", async () => {
+test("a query waits while its name has no address, and gets that of the next task", async () => {
   const { clock, set, ask } = setUp({ delayed: true });
   const answer = ask();
   clock.advance(8_000);
-  set(STARTING);
+  set(EXPECTED);
   set({ addresses: ["10.0.1.6"] });
   assert.deepEqual(await answer, ["10.0.1.6"]);
   assert.equal(ask(), undefined);
 });
 
-test("a starting task's peers get its address at once, and other clients before they give up", async () => {
-  const { clock, ask } = setUp(STARTING);
+test("an existing address is answered at once, also if a daemon of 0.6.0 asks for a wait", () => {
+  assert.equal(setUp({ ...EXPECTED, addresses: [TASK] }).ask(), undefined);
+});
+
+test("the service's own tasks get the empty answer at once, and other clients before they give up", async () => {
+  const { clock, ask } = setUp(EXPECTED);
   assert.equal(ask(TASK), undefined);
   const answer = ask();
-  clock.advance(4_000);
-  assert.deepEqual(await answer, [TASK]);
+  clock.advance(9_000);
+  assert.deepEqual(await answer, []);
 });
 
 test("queries do not wait for ever for a daemon that has stopped", () => {
-  const { clock, ask } = setUp(STARTING);
+  const { clock, ask } = setUp(EXPECTED);
   clock.advance(60_000);
   assert.equal(ask(), undefined);
 });

@@ -1,14 +1,11 @@
-/** Lets queries wait while their service has no serving task and expects one. */
+/** Lets queries wait while their name has no address and its service expects a task. */
 import type { Clock } from "../../../base/clock.ts";
 import { ROUTE_AWAITED_MS_MAX } from "../../../shared/mesh/stop-limits.ts";
 import type { Lookup } from "./lookup.ts";
 
-/**
- * The interim answer is sent after this time. musl gives up after 5 s, and has to get an address that may work. glibc and
- * Go give up after 10 s.
- */
-const DELAY_MS_MAX = { doubtful: 4_000, empty: 9_000 };
-/** Further queries get the interim answer at once. */
+/** The empty answer is sent after this time, because glibc and Go give up after 10 s. */
+const DELAY_MS_MAX = 9_000;
+/** Further queries get the empty answer at once. */
 const WAITING_MAX = 4_096;
 
 export class DelayedAnswers {
@@ -28,8 +25,7 @@ export class DelayedAnswers {
 
   /** Resolves with the answer to send in place of `first`. Undefined if the query does not wait. */
   after(first: Lookup, lookUp: () => Lookup): Promise<Lookup> | undefined {
-    const interim = interimOf(first);
-    if (interim === undefined || this.#waiting.size >= WAITING_MAX) return undefined;
+    if (!isDelayed(first) || this.#waiting.size >= WAITING_MAX) return undefined;
     // A running daemon would have ended the wait by then.
     if (this.#clock.monotonic() - this.#changedAt > ROUTE_AWAITED_MS_MAX) return undefined;
     return new Promise((resolve) => {
@@ -39,14 +35,14 @@ export class DelayedAnswers {
         resolve(lookUp());
       };
       const check = () => {
-        if (interimOf(lookUp()) === undefined) end();
+        if (!isDelayed(lookUp())) end();
       };
-      const timer = this.#clock.timer("keeper.dns.delay", DELAY_MS_MAX[interim], end);
+      const timer = this.#clock.timer("keeper.dns.delay", DELAY_MS_MAX, end);
       this.#waiting.add(check);
     });
   }
 }
 
-function interimOf(lookup: Lookup): keyof typeof DELAY_MS_MAX | undefined {
-  return lookup.kind === "data" ? lookup.interim : undefined;
+function isDelayed(lookup: Lookup): boolean {
+  return lookup.kind === "data" && lookup.isDelayed === true;
 }

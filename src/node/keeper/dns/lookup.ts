@@ -29,8 +29,8 @@ export type Lookup =
       readonly kind: "data";
       readonly answers: readonly AnswerRecord[];
       readonly additionals: readonly AnswerRecord[];
-      /** A task is expected. Until then the name has no address, or one that may not serve. */
-      readonly interim?: "empty" | "doubtful";
+      /** The name has no address, and a task is expected. */
+      readonly isDelayed?: true;
     }
   | { readonly kind: "nothing" }
   | { readonly kind: "foreign" };
@@ -71,12 +71,12 @@ export function lookUp(scope: SearchScope, question: Question, random: Random): 
     if (idle !== undefined && (idle.owner === undefined || found.owner !== idle.owner)) continue;
     const isEmpty = found.addresses.length + found.ports.length === 0;
     const data = isEmpty ? NO_DATA : dataOf(set, question, found, random);
-    if (!isEmpty && !found.isIdle) return found.isDelayed ? { ...data, interim: "doubtful" } : data;
+    if (!isEmpty && !found.isIdle) return data;
     isDelayed ||= found.isDelayed === true;
     if (known === undefined || known === NO_DATA) known = data;
     if (!isEmpty) idle ??= found;
   }
-  if (known === NO_DATA && isDelayed) return { ...known, interim: "empty" };
+  if (known === NO_DATA && isDelayed) return { ...known, isDelayed };
   if (known !== undefined) return known;
   return scope.zone && scope.sets.some(({ suffix }) => isBelow(name, suffix)) ? NOTHING : FOREIGN;
 }

@@ -13,7 +13,7 @@ export interface Found {
   readonly ports: readonly NamedPort[];
   /** None of the addresses has a live task now. */
   readonly isIdle: boolean;
-  /** This client should wait for a better answer. */
+  /** This client should wait if there is no address. */
   readonly isDelayed?: true;
   /** The reverse name of the only entry with this name. Absent if several entries share it. */
   readonly owner?: string;

@@ -44,7 +44,7 @@ export interface NameEntry {
   readonly reverse?: string;
   /** No task serves behind these addresses now. The same service in another network is preferred. */
   readonly idle?: true;
-  /** No task is known to serve, and one is expected. Queries wait for it, except those from the addresses in `members`. */
+  /** A task is expected. Queries wait while the name has no address, except those from the addresses in `members`. */
   readonly delayed?: true;
   readonly members?: readonly string[];
 }

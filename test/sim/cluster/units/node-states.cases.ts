@@ -138,7 +138,7 @@ const pausesFor = (seconds: number) => async (scene: Scene) => {
   await upTo(seconds, keepsOnly);
   for (const other of others) {
     scene.avoidsReplicas(other);
-    assert.ok(isNameDelayed(other));
+    assert.ok(!isNameDelayed(other));
     assert.equal(other.proxy.view?.routes[0]?.suspect, true);
   }
   node.host.resume();
@@ -171,10 +171,14 @@ async function boots(scene: Scene): Promise<void> {
     const isServed = scene.cluster.programs.some(
       ({ service, isListening }) => service === only.service && isListening,
     );
-    assert.ok(isServed || isNameDelayed(other), `${other.name} does not wait for the next task`);
+    const isSuspect = other.proxy.view?.routes[0]?.suspect === true;
     assert.ok(
-      !statesAt(other, only).includes("live") || isNameDelayed(other),
-      `${other.name} names the dead task`,
+      isServed || isSuspect || isNameDelayed(other),
+      `${other.name} does not wait for the next task`,
+    );
+    assert.ok(
+      !statesAt(other, only).includes("live") || isSuspect,
+      `${other.name} counts the dead task as live`,
     );
   });
 }
