@@ -431,11 +431,14 @@ describe("services", { skip: (await labUnavailable()) ?? false }, () => {
       assert.equal(code, 0, stderr);
       return stdout;
     };
+    const [task] = await swarm.running("web");
+    const exitCode = worker.engineOk(["wait", task?.containerID ?? ""]);
     for (const [index, host] of pair().entries()) {
       await host.stopDaemon();
       await reset(host);
       assertSameTraces(host, clean[index] ?? {}, await everythingOf(host));
     }
+    assert.equal((await exitCode).trim(), "0", "the task ends by its stop signal");
     // The second reset finds nothing to do.
     assert.doesNotMatch(await reset(manager), /docker-socket/);
     await worker.startDaemon();

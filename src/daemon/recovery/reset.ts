@@ -57,7 +57,9 @@ export async function resetHost(options: ResetOptions): Promise<readonly string[
     }
   };
   // Containers and networks first: the Engine asks the keeper's plugin while it removes them.
-  await step("removing tasks' containers and Weft's networks", () => removeFromEngine(options));
+  await step("stopping tasks, and removing their containers and Weft's networks", () =>
+    removeFromEngine(options),
+  );
   await step("stopping the proxy", () => removeProxy());
   await step("stopping the keeper", () => stopKeeper());
   await step("removing links, routes and rules", async () => {
@@ -113,6 +115,7 @@ async function removeFromEngine(options: ResetOptions): Promise<void> {
   const [containers, networks] = await Promise.all([engine.list(), engine.networks()]);
   if (containers.length + networks.length === 0) return;
   await ensureKeeper({ dataDir, version: keeperVersion(), executable, log });
+  await Promise.all(containers.map(({ containerID }) => engine.stop(containerID)));
   await Promise.all(containers.map(({ containerID }) => engine.remove(containerID)));
   for (const name of networks) await engine.removeNetwork(name);
 }

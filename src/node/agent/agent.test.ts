@@ -557,16 +557,19 @@ describe("a daemon that is started again", () => {
     assert.equal(node.reporter.lines.at(-1), "t1 failed: task: non-zero exit (9)");
   });
 
-  it("removes containers of tasks that were removed meanwhile, but only after a manager's order", async () => {
+  it("ends tasks that were removed meanwhile with their own grace period, but only after a manager's order", async () => {
     const node = await makeNode().start();
     node.agent.onMesh(makeMesh(1));
-    await node.assign(makeTask("t1"));
+    const { spec } = makeTask("t1");
+    const containerSpec = { ...spec.containerSpec, stopGracePeriod: 90e9 };
+    await node.assign(makeTask("t1", { spec: { ...spec, containerSpec } }));
     await node.agent.stop();
     rmSync(join(directory, "agent"), { recursive: true });
     await node.restart();
     assert.equal(node.phaseOf("t1"), "running");
     await node.assign();
     assert.equal(node.phaseOf("t1"), undefined);
+    assert.deepEqual(node.engine.graces, [90_000]);
   });
 
   it("remembers tasks and mesh in files of root's, without credentials", async () => {

@@ -235,9 +235,9 @@ export interface Engine {
   start(containerID: string): Promise<void>;
   /**
    * Sends the stop signal, and kills after the grace period. Resolves when the container has ended, also if it had ended
-   * before.
+   * before. Without `init`, the grace period is the one that the container was created with.
    */
-  stop(containerID: string, init: { readonly stopGraceMs: number }): Promise<void>;
+  stop(containerID: string, init?: { readonly stopGraceMs: number }): Promise<void>;
   /** Removes the container by force, with its anonymous volumes. Succeeds also if it is gone. */
   remove(containerID: string): Promise<void>;
   inspect(containerID: string): Promise<ContainerState | undefined>;

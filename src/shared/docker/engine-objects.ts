@@ -93,6 +93,7 @@ export const decodeContainer = decoder(
       Hostname: text,
       Tty: flag,
       StopSignal: text,
+      StopTimeout: optionalNumber,
       Labels: labels,
       ExposedPorts: json,
       Volumes: json,

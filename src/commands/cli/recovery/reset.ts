@@ -22,7 +22,7 @@ export const resetCommand: Command = {
   summary: "Remove everything that Weft made on this host",
   operands: "--force",
   description: [
-    "Removes the containers of tasks, Weft's networks, links, routes and firewall rules, its keeper and its state. Other containers stay; those in one of Weft's networks lose that network. Without --keep-data, it also undoes 'weft docker-socket cluster'.",
+    "Stops each task with its stop signal and grace period. Then removes the containers of tasks, Weft's networks, links, routes and firewall rules, its keeper and its state. Other containers stay; those in one of Weft's networks lose that network. Without --keep-data, it also undoes 'weft docker-socket cluster'.",
     "On the last manager this deletes the cluster with its services and secrets. Stop the daemon first. Needs root.",
   ],
   options: OPTIONS,

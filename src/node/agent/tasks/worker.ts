@@ -8,7 +8,6 @@ import { messageOf, UnavailableError } from "../../../base/errors.ts";
 import type { Startable } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
 import type { Task, TaskState } from "../../../shared/cluster/objects.ts";
-import { DEFAULT_STOP_GRACE_MS } from "../../../shared/cluster/services/service-defaults.ts";
 import { logFieldsOf } from "../../../shared/cluster/tasks/task-names.ts";
 import type { TaskAssignment } from "../../../shared/protocol/assignment.ts";
 import { type ContainerState, ENGINE_AWAY_MS, type EngineEvent } from "../../engine/engine.ts";
@@ -376,7 +375,7 @@ export class Worker implements Startable {
     const { engine } = this.#components;
     this.#log.info("a container without an assigned task is removed", { task: taskID });
     const ending = engine
-      .stop(containerID, { stopGraceMs: DEFAULT_STOP_GRACE_MS })
+      .stop(containerID)
       .then(() => engine.remove(containerID))
       .catch((error: unknown) => {
         this.#log.warn("a container without a task is not removed yet", { error });

@@ -37,7 +37,7 @@ export function createBody(config: ContainerConfig, host: CreatingHost = {}): Js
     Tty: config.tty,
     OpenStdin: config.openStdin,
     StopSignal: config.stopSignal,
-    // For a stop by hand. Weft names the grace period in each stop.
+    // For a stop by hand, and for a container whose task the node does not know.
     StopTimeout: Math.ceil(config.stopGraceMs / 1000),
     Healthcheck: config.healthcheck && healthcheckOf(config.healthcheck),
     HostConfig: hostConfigOf(config, host),

@@ -121,6 +121,19 @@ it("a start that the Engine's own end cut short is tried again, and no failure o
   engine.close();
 });
 
+it("stops a container with its own grace period, unless the caller names another", async () => {
+  const graces: string[] = [];
+  await using socket = await FakeEngineSocket.serve((request, response) => {
+    graces.push(...(/stop\?t=(\d+)/.exec(request.url ?? "")?.slice(1) ?? []));
+    response.end(JSON.stringify({ Id: "c1", Config: { StopTimeout: 90 } }));
+  });
+  const engine = new DockerEngine({ clock: new FakeClock() }, { socketPath: socket.socketPath });
+  await engine.stop("c1");
+  await engine.stop("c1", { stopGraceMs: 0 });
+  engine.close();
+  assert.deepEqual(graces, ["90", "0"]);
+});
+
 it("connects a task to each of its networks, whatever their names", async () => {
   await using socket = await FakeEngineSocket.serve((_request, response) => {
     response.end(JSON.stringify({ Id: "c1", NetworkSettings: { Networks: { attic: {} } } }));

@@ -17,6 +17,7 @@ import {
 } from "../../../base/net/engine-socket.ts";
 import { TASK_LABEL } from "../../../shared/cluster/engine-labels.ts";
 import type { GenericResource, LocalNetwork } from "../../../shared/cluster/objects.ts";
+import { DEFAULT_STOP_GRACE_MS } from "../../../shared/cluster/services/service-defaults.ts";
 import type { ContainerNames } from "../../../shared/cluster/tasks/task-names.ts";
 import {
   type ContainerRow,
@@ -263,13 +264,19 @@ export class DockerEngine implements Engine {
     }
   }
 
-  async stop(containerID: string, init: { readonly stopGraceMs: number }): Promise<void> {
+  async stop(containerID: string, init?: { readonly stopGraceMs: number }): Promise<void> {
+    const stopGraceMs = init?.stopGraceMs ?? (await this.#stopGraceMsOf(containerID));
     await this.#client.call("POST", `/containers/${containerID}/stop`, {
-      query: { t: Math.ceil(init.stopGraceMs / 1000) },
+      query: { t: Math.ceil(stopGraceMs / 1000) },
       harmless: [304, 404],
-      timeoutMs: init.stopGraceMs + STOP_MARGIN_MS,
+      timeoutMs: stopGraceMs + STOP_MARGIN_MS,
       ownConnection: true,
     });
+  }
+
+  async #stopGraceMsOf(containerID: string): Promise<number> {
+    const seconds = decodeContainer(await this.#inspect(containerID)).Config.StopTimeout;
+    return seconds === undefined ? DEFAULT_STOP_GRACE_MS : seconds * 1000;
   }
 
   async remove(containerID: string): Promise<void> {

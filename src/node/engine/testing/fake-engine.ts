@@ -241,15 +241,12 @@ export class FakeEngine implements Engine {
     if (program.exitCode !== undefined) this.#end(container, program.exitCode);
   }
 
-  async stop(
-    containerID: string,
-    { stopGraceMs }: { readonly stopGraceMs: number },
-  ): Promise<void> {
+  async stop(containerID: string, init?: { readonly stopGraceMs: number }): Promise<void> {
     this.#check();
     const container = this.containers.get(containerID);
     if (container?.state.phase !== "running") return;
     await this.#init.before?.("stop", container.config.taskID);
-    this.graces.push(stopGraceMs);
+    this.graces.push((init ?? container.config).stopGraceMs);
     this.#emit(container, "signal");
     const { stopsOnSignal = true, codeOnSignal = 143 } = this.#program(container.config);
     this.#end(container, stopsOnSignal ? codeOnSignal : 137);

@@ -91,10 +91,11 @@ export class SimEngine extends FakeEngine {
     void this.#run(program);
   }
 
-  override async stop(containerID: string, { stopGraceMs }: { readonly stopGraceMs: number }) {
+  override async stop(containerID: string, init?: { readonly stopGraceMs: number }) {
     const program = this.programs.get((await this.inspect(containerID))?.taskID ?? "");
     if (program === undefined) return;
     const { taskID } = program.config;
+    const { stopGraceMs } = init ?? program.config;
     this.#note(program, "gets its stop signal");
     this.onStop(program);
     this.signal(taskID);
