@@ -119,6 +119,27 @@ describe("the record of a connection", { skip: whyNot() || noFastPath() }, () =>
     });
   }
 
+  it("shows a stream only while a body without a declared length is in progress", async () => {
+    const talk = task.connect();
+    for (const [turn, isStreaming] of [
+      [asks(request("POST", CHUNKED) + chunk("a")), true],
+      [asks(LAST_CHUNK), false],
+      [answers(response("200 OK", CHUNKED, "Content-Length: 3")), true],
+      [answers(chunk("a")), true],
+      [answers(LAST_CHUNK), false],
+      [asks(`${upload(2)}a`), false],
+      [asks("b"), false],
+      [answers(WITHOUT_BODY), false],
+      [answers("ok"), false],
+      [asks(GET), false],
+      [answers(response("200 OK")), true],
+    ] as const) {
+      take(talk, turn);
+      const record = (await task.records()).get(talk.port);
+      assert.partialDeepStrictEqual(record, { isStreaming }, JSON.stringify(turn));
+    }
+  });
+
   it("has the bytes that another protocol's server has not answered", async () => {
     const talk = task.connect();
     const unanswered = async () => (await task.records()).get(talk.port)?.unansweredBytes;

@@ -17,6 +17,7 @@ const INET_DIAG_SK_BPF_STORAGES = 20;
 const SK_DIAG_BPF_STORAGE = 1;
 const SK_DIAG_BPF_STORAGE_MAP_VALUE = 3;
 const TCP_ESTABLISHED = 1;
+const TCP_FIN_WAIT1 = 4;
 /** An open socket has not ended. A receiving one is connected, and its peer has not closed its side. */
 export type SocketPhase = "open" | "receiving";
 const STATES_OF: Readonly<Record<SocketPhase, readonly number[]>> = {
@@ -79,13 +80,13 @@ export interface TCPConnection extends TCPCounters {
   readonly storedValues: readonly Buffer[];
 }
 
-/** Asks for all established connections. */
+/** Asks for all established connections, also those that a program has closed before its last bytes were delivered. */
 export function listMessage(family: number, sequence: number, flags: number): Buffer {
   const body = Buffer.alloc(REQUEST_BYTES);
   body.writeUInt8(family, 0);
   body.writeUInt8(IPPROTO_TCP, 1);
   body.writeUInt8(1 << (INET_DIAG_INFO - 1), 2);
-  writeU32(body, 1 << TCP_ESTABLISHED, STATES_AT);
+  writeU32(body, (1 << TCP_ESTABLISHED) | (1 << TCP_FIN_WAIT1), STATES_AT);
   // Without names of maps, the kernel adds the values of all maps.
   const values = attribute(INET_DIAG_REQ_SK_BPF_STORAGES, Buffer.alloc(0));
   return request(SOCK_DIAG_BY_FAMILY, flags, sequence, [body, values]);

@@ -20,7 +20,7 @@ const IDLE = 8083;
 /** Far longer than a stop without clients, also on a busy machine. */
 const KEPT_GRACE_MS = 90_000;
 /** The time limit of a stop that the tests end themselves. They give up waiting long before. */
-const GRACE_MS = 300_000;
+const LONG_DRAIN_MS = 300_000;
 /** The shorter limit set by an update, long enough to be observed. */
 const DRAIN_MS = 4_000;
 /** A server whose health is the existence of a file. */
@@ -190,8 +190,8 @@ export function healthAndDraining(swarmOf: () => Swarm): void {
 
   describe("a service of long connections", { concurrency: 1 }, () => {
     before(async () => {
-      const grace = ["--stop-grace-period", `${GRACE_MS / 1_000}s`];
-      await create("late", `${LATE}:7`, SERVE_LATE, grace);
+      const timeout = ["--label", `weft.drain.timeout=${LONG_DRAIN_MS / 1_000}s`];
+      await create("late", `${LATE}:7`, SERVE_LATE, timeout);
     });
 
     test("a stop waits for a half-closed connection up to its limit", async () => {

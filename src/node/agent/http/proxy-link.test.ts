@@ -22,7 +22,7 @@ import {
 } from "../../../shared/mesh/testing/mesh-parts.ts";
 import { decodeKernelMesh } from "../../../shared/protocol/wire/kernel-mesh.ts";
 import type { TaskSockets } from "../tasks/task-sockets.ts";
-import { httpConnection, tlsConnection } from "../testing/connection-states.ts";
+import { httpConnection, httpStream, tlsConnection } from "../testing/connection-states.ts";
 import { FakeNode } from "../testing/fake-node.ts";
 import { addressOf, makeMesh, makeTask } from "../testing/fakes.ts";
 import { PROXY_MS_MAX } from "./proxy-link.ts";
@@ -244,12 +244,16 @@ test("a task with a route runs when it listens on the route's port", async () =>
   assert.equal(node.reporter.statesOf("t1").at(-1), "running");
 });
 
-async function stopBeside(client: string, state = httpConnection(1, 1)): Promise<void> {
+async function stopBeside(
+  client: string,
+  state = httpConnection(1, 1),
+  task = TASK,
+): Promise<void> {
   await send(shop());
   node.sockets = sockets(["tcp/80"], client);
   node.connections.set(`80 ${client}`, state);
-  await node.assign(TASK);
-  await node.assign({ ...TASK, desiredState: "shutdown" });
+  await node.assign(task);
+  await node.assign({ ...task, desiredState: "shutdown" });
   await pass(3_000);
 }
 
@@ -273,6 +277,20 @@ test("a proxy's idle WebSocket does not delay the stop", async () => {
   await stopBeside(PROXIES[0], tlsConnection({ record }));
   assert.equal(node.phaseOf("t1"), "exited");
 });
+
+for (const [what, state, phase] of [
+  ["waits for a proxy's request", httpConnection(1, 0), "running"],
+  ["does not wait for a proxy's event stream", httpStream(), "exited"],
+  ["does not wait for a proxy's gRPC stream", tlsConnection(), "exited"],
+] as const) {
+  test(`after 10 s, a task with a long grace period ${what}`, async () => {
+    const containerSpec = { ...TASK.spec.containerSpec, stopGracePeriod: 60e9 };
+    await stopBeside(PROXIES[0], state, { ...TASK, spec: { ...TASK.spec, containerSpec } });
+    assert.equal(node.phaseOf("t1"), "running");
+    await pass(7_000);
+    assert.equal(node.phaseOf("t1"), phase);
+  });
+}
 
 test("a late request to the only task has the whole drain timeout", async () => {
   await send(shop());

@@ -20,7 +20,7 @@ const SHORT_ROUND_MS = 1_000;
 export interface Observation {
   /** Time since the wait began. */
   readonly ageMs: number;
-  /** The state is undefined for SCTP, for half-closed connections, and where the kernel does not list it. */
+  /** The state is undefined for SCTP, for connections that the client has half closed, and where the kernel does not list it. */
   readonly connections: ReadonlyMap<ConnectionKey, ConnectionState | undefined>;
 }
 

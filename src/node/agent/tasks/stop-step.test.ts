@@ -3,11 +3,11 @@ import { it } from "node:test";
 import type { PortConfig, TaskStatus } from "../../../shared/cluster/objects.ts";
 import { LATE_CLIENTS_MS_MAX } from "../../../shared/mesh/stop-limits.ts";
 import { makeTask } from "../testing/fakes.ts";
+import { LAST_REQUESTS_MS } from "./drain-limit.ts";
 import {
   HIDING_MS_MAX,
   isDrained,
   isHiding,
-  LAST_REQUESTS_MS,
   NOT_STOPPING,
   type StopEvent,
   type StopWorld,

@@ -15,7 +15,7 @@
 import { unreachable } from "../../../base/assert.ts";
 import type { Task, TaskStatus } from "../../../shared/cluster/objects.ts";
 import { targetsIn } from "../../../shared/cluster/routes/route-targets.ts";
-import { drainTimeoutMsOf } from "../../../shared/cluster/tasks/stop-times.ts";
+import { drainTimeoutMsOf, stopGraceMsOf } from "../../../shared/cluster/tasks/stop-times.ts";
 import {
   CONFIRMATION_MS_MAX,
   LATE_CLIENTS_MS_MAX,
@@ -23,13 +23,12 @@ import {
 } from "../../../shared/mesh/stop-limits.ts";
 import { mustStop } from "../../../shared/protocol/assignment.ts";
 import { getsMeshTraffic, hostPortsOf } from "./container-config.ts";
+import { LAST_REQUESTS_MS } from "./drain-limit.ts";
 
 /** An unhealthy task is stopped after this, even if no manager has confirmed that all nodes have hidden it. */
 export const HIDING_MS_MAX = CONFIRMATION_MS_MAX;
 /** Time for the connections of an unhealthy task. Some of them may hang, and its successor starts only when it has ended. */
 export const UNHEALTHY_DRAIN_MS_MAX = 1_000;
-/** Time for requests that are in progress at the end of the drain timeout. Longer requests are interrupted. */
-export const LAST_REQUESTS_MS = 300;
 
 export interface StopState {
   readonly hiding: "none" | "waiting" | "done";
@@ -138,6 +137,12 @@ export function isDrained(
 ): boolean {
   if (pid === undefined) return true;
   return finish !== "waiting" && (!needsDrain(world) || drain.phase === "done");
+}
+
+/** How long the signal has been delayed. A grace period that has passed before it is no delay. */
+export function waitedMsOf(state: StopState, world: StopWorld): number {
+  const graceMs = state.hasHadGrace ? stopGraceMsOf(world.task) : 0;
+  return Math.max(0, elapsedMs({ state, world }) - graceMs);
 }
 
 function needsHiding({ task, status }: StopWorld): boolean {
@@ -262,7 +267,7 @@ function drainTimeoutMs({ task, status }: StopWorld): number {
   return status.unhealthy === true ? Math.min(timeoutMs, UNHEALTHY_DRAIN_MS_MAX) : timeoutMs;
 }
 
-function elapsedMs({ state, world: { now } }: Draft): number {
+function elapsedMs({ state, world: { now } }: Omit<Draft, "effects">): number {
   return now.monotonic - (state.start ?? now).monotonic;
 }
 

@@ -3,9 +3,7 @@
 import { failHard, unreachable } from "../../../base/assert.ts";
 import { type Clock, delay } from "../../../base/clock.ts";
 import { isTerminal, type TaskStatus } from "../../../shared/cluster/objects.ts";
-import { targetPortsOf } from "../../../shared/cluster/ports/target-ports.ts";
-import { targetsIn } from "../../../shared/cluster/routes/route-targets.ts";
-import { idleRuleOf, stopGraceMsOf } from "../../../shared/cluster/tasks/stop-times.ts";
+import { stopGraceMsOf } from "../../../shared/cluster/tasks/stop-times.ts";
 import type { ContainerState } from "../../engine/engine.ts";
 import type { TaskProcessReader } from "./processes.ts";
 import type { TaskView } from "./step.ts";
@@ -17,6 +15,7 @@ import {
   type StopEvent,
   type StopWorld,
   step,
+  waitedMsOf,
 } from "./stop-step.ts";
 import { draining } from "./task-status.ts";
 import type { TrafficWatch } from "./traffic-watch.ts";
@@ -111,16 +110,16 @@ export class TaskStop {
 
   async #apply(effect: StopEffect): Promise<void> {
     const { machine, traffic, signal, setStatus, onChange } = this.#components;
-    const ports = targetPortsOf(machine.task);
-    const idle = idleRuleOf(machine.task);
+    const waitedMs = waitedMsOf(this.#state, this.#world());
     switch (effect.kind) {
       case "wait for hiding":
         await this.#delay("hiding", effect.timeoutMs);
         return this.#feed({ kind: "hiding over" });
       case "renew": {
         const { pid, timeoutMs } = effect;
+        const limits = { timeoutMs, waitedMs };
         await Promise.all([
-          traffic.untilRenewed(pid, ports, { timeoutMs, idle }, this.#showConnections, signal),
+          traffic.untilRenewed(pid, machine.task, limits, this.#showConnections, signal),
           this.useGrace(pid),
         ]);
         return this.#feed({ kind: "renewed" });
@@ -131,8 +130,8 @@ export class TaskStop {
         return this.#feed({ kind: "closed" });
       case "drain": {
         const { pid, timeoutMs } = effect;
-        const limits = { timeoutMs, idle, routeTargets: targetsIn(machine.task.endpoint) };
-        await traffic.untilDrained(pid, ports, limits, this.#showConnections, signal);
+        const limits = { timeoutMs, waitedMs };
+        await traffic.untilDrained(pid, machine.task, limits, this.#showConnections, signal);
         return this.#feed({ kind: "drained" });
       }
       case "let finish":

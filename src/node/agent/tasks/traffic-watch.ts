@@ -5,12 +5,14 @@
 
 import { type Clock, delay } from "../../../base/clock.ts";
 import { addressBytes } from "../../../base/net/ip-address.ts";
-import { type RouteTarget } from "../../../shared/cluster/objects/service.ts";
 import type { PortConfig, PortProtocol, Task } from "../../../shared/cluster/objects.ts";
-import type { IdleRule } from "../../../shared/cluster/tasks/stop-times.ts";
+import { targetPortsOf } from "../../../shared/cluster/ports/target-ports.ts";
+import { targetsIn } from "../../../shared/cluster/routes/route-targets.ts";
+import { type IdleRule, idleRuleOf } from "../../../shared/cluster/tasks/stop-times.ts";
 import type { FactReader } from "../facts.ts";
 import { isAnswered } from "./connection-use.ts";
 import { isOnOverlay, taskAddress, taskAddress6 } from "./container-config.ts";
+import { stepLimit, streamLimitOf } from "./drain-limit.ts";
 import {
   continuesSince,
   type History,
@@ -75,12 +77,11 @@ export interface TrafficWatchComponents {
   readonly clock: Clock;
 }
 
-/** The time limit of a wait for connections, and the rule by which a connection counts as idle. */
+/** The time limit of a wait for connections. */
 export interface DrainLimits {
   readonly timeoutMs: number;
-  readonly idle: IdleRule;
-  /** The target ports of the task's routes. */
-  readonly routeTargets?: readonly RouteTarget[];
+  /** The time by which earlier waits have delayed the stop signal. */
+  readonly waitedMs: number;
 }
 
 /** The result of a check. `over` ends the wait. The others name what it waits for: a `pause` may come at any time. */
@@ -190,19 +191,23 @@ export class TrafficWatch {
    */
   async untilRenewed(
     pid: number,
-    ports: readonly PortConfig[],
-    { timeoutMs, idle: rule }: DrainLimits,
+    task: Task,
+    { timeoutMs, waitedMs }: DrainLimits,
     onConnections: (count: number) => void,
     signal: AbortSignal,
   ): Promise<void> {
+    const [ports, rule] = [targetPortsOf(task), idleRuleOf(task)];
     const report = this.#reporting(onConnections);
     const startedAt = this.#clock.monotonic();
+    let limit = streamLimitOf(task, this.#facts.now.mesh, waitedMs);
     let earlier: ReadonlyMap<ConnectionKey, History | undefined> | undefined;
     await this.#poll(pid, timeoutMs, signal, async () => {
       const open = connectionsOf(ports, await this.#reader.sockets(pid));
       const connections = await this.#statesOf(pid, open, rule);
       const time = { ageMs: this.#clock.monotonic() - startedAt, timeoutMs };
-      const left = [...connections]
+      const inTime = stepLimit(limit, { ageMs: time.ageMs, connections });
+      limit = inTime.limit;
+      const left = [...inTime.connections]
         .filter(([key]) => earlier?.has(key) ?? true)
         .map(([key, state]) => [key, state && historyWith(earlier?.get(key), state, time)] as const)
         .filter(([, history]) => history === undefined || continuesSince(history, time));
@@ -215,20 +220,23 @@ export class TrafficWatch {
 
   /**
    * Resolves when no connection delays the stop signal (drain-step.ts) and the task has no unread datagrams, or after
-   * `timeoutMs`. Asks the clients of HTTP/1 connections to close them. Unpublished ports count as
-   * well: clients in overlay networks need no published port, and a port may have clients from before it was
-   * unpublished.
+   * `timeoutMs`. Streams have less time (drain-limit.ts). Asks the clients of HTTP/1 connections to close them.
+   * Unpublished ports count as well: clients in overlay networks need no published port, and a port may have clients
+   * from before it was unpublished.
    */
   async untilDrained(
     pid: number,
-    ports: readonly PortConfig[],
-    { timeoutMs, idle: rule, routeTargets = [] }: DrainLimits,
+    task: Task,
+    { timeoutMs, waitedMs }: DrainLimits,
     onConnections: (count: number) => void,
     signal: AbortSignal,
   ): Promise<void> {
+    const [ports, rule] = [targetPortsOf(task), idleRuleOf(task)];
+    const targets = targetsIn(task.endpoint);
     if (rule !== "none") await this.#requests.closeAfterAnswers(pid);
     const report = this.#reporting(onConnections);
     const startedAt = this.#clock.monotonic();
+    let limit = streamLimitOf(task, this.#facts.now.mesh, waitedMs);
     let drain = startDrain(timeoutMs);
     let silentSince = startedAt;
     let emptySince: number | undefined;
@@ -237,11 +245,16 @@ export class TrafficWatch {
       const open = connectionsOf(ports, sockets);
       if (rule === "answered") await this.#resetAnswered(pid, new Set(open));
       const states = await this.#statesOf(pid, open, rule);
-      const connections = withProxiesBusy(states, routeTargets, this.#facts.now.mesh?.nodes ?? []);
       const now = this.#clock.monotonic();
-      const { state, delays } = stepDrain(drain, { ageMs: now - startedAt, connections });
+      const ageMs = now - startedAt;
+      const inTime = stepLimit(limit, { ageMs, connections: states });
+      limit = inTime.limit;
+      const nodes = this.#facts.now.mesh?.nodes ?? [];
+      const connections = withProxiesBusy(inTime.connections, targets, nodes);
+      const { state, delays } = stepDrain(drain, { ageMs, connections });
       drain = state;
       report(delays.size);
+      if (delays.size === 0 && ageMs >= limit.endMs) return "over";
       const udp = [...portsOf("udp", ports), ...servedPorts("udp", sockets)];
       if (udp.some((target) => sockets?.unread.has(target))) silentSince = now;
       const isSilent = udp.length === 0 || now - silentSince >= ANSWER_MS;

@@ -2,6 +2,7 @@
 import type { ConnectionState } from "../../datapath/requests/connection-state.ts";
 
 const LONG_AGO_MS = 60_000;
+const HTTP1 = { protocol: "http1", unansweredBytes: 0 } as const;
 
 /** A TLS connection that was last used a minute ago. */
 export function tlsConnection({
@@ -28,6 +29,11 @@ export function httpConnection(
   finished: number,
   silentMs = LONG_AGO_MS,
 ): ConnectionState {
-  const record = { protocol: "http1", requests, finished, unansweredBytes: 0 } as const;
+  const record = { ...HTTP1, requests, finished, isStreaming: false };
   return tlsConnection({ record, receivedMs: silentMs, sentMs: silentMs });
+}
+
+/** An HTTP/1 connection with a response that has no declared length. */
+export function httpStream(): ConnectionState {
+  return tlsConnection({ record: { ...HTTP1, requests: 1, finished: 0, isStreaming: true } });
 }

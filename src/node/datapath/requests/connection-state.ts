@@ -16,6 +16,8 @@ export type ConnectionRecord = {
       readonly requests: number;
       /** The number of requests that are complete, and have a complete response. */
       readonly finished: number;
+      /** A body without a declared length is in progress, in either direction. It may never end. */
+      readonly isStreaming: boolean;
     }
   /** HTTP/1 whose messages the program could not follow. */
   | { readonly protocol: "unsure" }

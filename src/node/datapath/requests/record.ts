@@ -15,10 +15,14 @@ const BEGUN_AT = 36;
 const FINISHED_AT = 44;
 const STATE_AT = 48;
 const FLAGS_AT = 52;
+const HAS_LENGTH = 1 << 4;
+const HAS_CODING = 1 << 5;
 const IS_OPAQUE = 1 << 7;
 /** From enum state. */
+const MESSAGE = 0;
 const OTHER = 1;
 const LOST = 2;
+const BODY = 3;
 
 /** Undefined for a value of another program or version. TCP's counters must not be newer than the value. */
 export function decodeRecord(
@@ -37,16 +41,20 @@ export function decodeRecord(
   // The program passes over gaps in a body. The last request is complete only when TCP has filled them.
   const arrived = requests.position > received ? requests.begun - 1 : requests.begun;
   const finished = Math.max(0, Math.min(arrived, requests.finished, responses.finished));
-  return { protocol: "http1", requests: requests.begun, finished, unansweredBytes };
+  const isStreaming = requests.isStreaming || responses.isStreaming;
+  return { protocol: "http1", requests: requests.begun, finished, isStreaming, unansweredBytes };
 }
 
 /** `delivered`: the bytes that TCP has counted. They include packets that did not pass the program. */
 function streamAt(value: Buffer, at: number, delivered: number) {
   const state = value.readUInt8(at + STATE_AT);
+  const has = (flag: number) => (value.readUInt8(at + FLAGS_AT) & flag) !== 0;
   const position = readU64(value, at + POSITION_AT);
   const furthest = Math.max(delivered, readU64(value, at + FURTHEST_AT));
   return {
-    isOpaque: (value.readUInt8(at + FLAGS_AT) & IS_OPAQUE) !== 0,
+    isOpaque: has(IS_OPAQUE),
+    // A transfer coding overrides a length (RFC 9112 §6.3). The flags stay set after their message.
+    isStreaming: has(HAS_CODING) ? state !== MESSAGE : state === BODY && !has(HAS_LENGTH),
     isOther: state === OTHER,
     isLost: state === LOST || position < furthest,
     position,

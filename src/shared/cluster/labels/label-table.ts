@@ -56,7 +56,7 @@ export const LABELS = {
     place: "service",
     parse: duration("30s, 2m or 1m30s, or 0 to end connections at once"),
     default: undefined,
-    defaultText: "the stop grace period",
+    defaultText: "the stop grace period, but at most 10 s for streams",
     syntax: "DURATION",
     example: "2m",
     help: "how long requests and transfers may delay a task's stop signal; 0 sends it at once",

@@ -14,6 +14,12 @@ export function drainTimeoutMsOf(task: Task): number {
   return LABELS.drainTimeout.of(task.serviceAnnotations.labels) ?? stopGraceMsOf(task);
 }
 
+/** Whether a label gives the whole drain timeout to all traffic, and not only to HTTP requests. */
+export function waitsForStreams(task: Task): boolean {
+  const timeoutMs = LABELS.drainTimeout.of(task.serviceAnnotations.labels);
+  return timeoutMs !== undefined || idleRuleOf(task) === "none";
+}
+
 /** How long others wait for a stop, in addition to the time that the task may take. Then they continue anyway. */
 const STOP_TIMEOUT_MS = 60_000;
 
