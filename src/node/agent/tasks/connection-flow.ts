@@ -6,14 +6,9 @@ import type { ConnectionState } from "../../datapath/index.ts";
 import { hasRequest, isIdle, REQUEST_BYTES_MIN } from "./connection-use.ts";
 
 /** A transfer moves this many times more bytes in one direction than in the other. */
-const TRANSFER_RATIO = 25;
-/** A receiver of HTTP/2 gets at least so many bytes for each of its window updates. */
-const WINDOW_BYTES_MIN = 4 * 1024;
-/** In an unknown protocol, such as SSH, an acknowledgement looks like a query. Only larger blocks without a pause count. */
-const BLOCK_BYTES_MIN = 32 * 1024;
+const TRANSFER_RATIO = 50;
+/** In an unknown protocol, an acknowledgement looks like a query. Only queries leave such a pause. */
 const PAUSE_MS_MIN = 20;
-/** Fewer bytes on a WebSocket are no transfer, because its notifications never end. */
-const WEBSOCKET_BYTES_MIN = 16 * 1024;
 
 /** A connection's course since its last exchange or silence. */
 export interface ConnectionFlow {
@@ -31,9 +26,6 @@ interface Direction {
   readonly checks: number;
 }
 
-/** `undecided`: a short message may be the first acknowledgement. */
-type Pattern = "one way" | "undecided" | "exchange";
-
 /** Adds a check to the flow. An exchange begins a new flow. */
 export function followFlow(
   flow: ConnectionFlow | undefined,
@@ -49,34 +41,26 @@ export function followFlow(
     receivedChecks: flow.receivedChecks + Number(connection.received > flow.last.received),
     sentChecks: flow.sentChecks + Number(connection.sent > flow.last.sent),
   };
-  return patternOf(next) === "exchange" ? flowFrom(connection, 0) : next;
+  return isOneWay(next) ? next : flowFrom(connection, 0);
 }
 
 /** Whether the connection has a download, an upload or a stream that goes on. */
 export function isTransfer(flow: ConnectionFlow): boolean {
-  const protocol = flow.last.record?.protocol;
   const [data] = directionsOf(flow);
-  if (protocol === "http1" || data.checks < 2 || patternOf(flow) !== "one way") return false;
-  return protocol !== "upgraded" || data.bytes >= WEBSOCKET_BYTES_MIN;
+  return flow.last.record?.protocol !== "http1" && data.checks >= 2;
 }
 
 function flowFrom(start: ConnectionState, checks: number): ConnectionFlow {
   return { start, last: start, receivedChecks: checks, sentChecks: checks };
 }
 
-function patternOf(flow: ConnectionFlow): Pattern {
+function isOneWay(flow: ConnectionFlow): boolean {
   const [data, replies] = directionsOf(flow);
-  if (replies.bytes === 0) return "one way";
-  const messages = Math.max(1, replies.segments);
-  const isLarger = data.bytes > replies.bytes * TRANSFER_RATIO;
+  if (replies.bytes === 0) return true;
+  if (data.bytes <= replies.bytes * TRANSFER_RATIO) return false;
   const protocol = flow.last.record?.protocol;
-  if (protocol !== "opaque" && protocol !== "upgraded") {
-    const hasBlocks = isLarger && data.bytes >= messages * BLOCK_BYTES_MIN;
-    return hasBlocks && !isPausing(flow.last) ? "one way" : "exchange";
-  }
-  if (replies.segments > 0 && replies.bytes >= messages * REQUEST_BYTES_MIN) return "exchange";
-  if (isLarger && data.bytes >= messages * WINDOW_BYTES_MIN) return "one way";
-  return messages === 1 ? "undecided" : "exchange";
+  if (protocol !== "opaque" && protocol !== "upgraded") return !isPausing(flow.last);
+  return replies.segments === 0 || replies.bytes < replies.segments * REQUEST_BYTES_MIN;
 }
 
 function isPausing({ unreadBytes, unsentBytes, receivedMs, sentMs }: ConnectionState): boolean {

@@ -11,8 +11,6 @@ export const ANSWERED_MS = 1_000;
  */
 export const REQUEST_BYTES_MIN = 80;
 const ACKNOWLEDGEMENT_MS_MAX = 500;
-/** MySQL's COM_STMT_CLOSE follows a query's answer, and gets none. It is the last message on many pooled connections. */
-const STATEMENT_CLOSE_BYTES = 9;
 
 export function isIdle({ receivedMs, sentMs }: ConnectionState): boolean {
   return Math.min(receivedMs, sentMs) >= IDLE_MS;
@@ -34,8 +32,7 @@ function isUnanswered({ record, received, sent, receivedMs, sentMs }: Connection
   const { protocol, unansweredBytes } = record;
   if (unansweredBytes === 0 || protocol === "upgraded") return false;
   const isLate = sentMs - receivedMs > ACKNOWLEDGEMENT_MS_MAX;
-  if (protocol === "opaque") return unansweredBytes >= REQUEST_BYTES_MIN || isLate;
-  return unansweredBytes !== STATEMENT_CLOSE_BYTES || sent === 0 || isLate;
+  return protocol !== "opaque" || unansweredBytes >= REQUEST_BYTES_MIN || isLate;
 }
 
 /** A number that grows when the task answers. It stands still where the kernel cannot tell. */

@@ -179,11 +179,17 @@ describe("the stop signal", () => {
     it(`waits at most 3 s for a pool's short queries in ${protocol}`, () => {
       const sizes = [
         [30, 30],
-        [30, 3_000],
-        [3_000, 30],
+        [30, 1_000],
+        [1_000, 30],
         [200, 100_000],
         [100_000, 200],
-        ...(record?.protocol === "opaque" ? [] : [[30, 100_000] as const]),
+        ...(record?.protocol === "opaque"
+          ? []
+          : ([
+              [30, 3_000],
+              [3_000, 30],
+              [30, 100_000],
+            ] as const)),
       ] as const;
       const paces = [
         [1, 1_000, 2],
@@ -262,22 +268,10 @@ describe("the stop signal", () => {
     }
   });
 
-  it("does not wait for an answer to MySQL's end of a statement", () => {
-    const record = { protocol: "other", unansweredBytes: 9 } as const;
-    const after = (answerMs: number) => (ms: number) =>
-      tlsConnection({ record, receivedMs: ms, sentMs: ms + answerMs });
-    assert.equal(signalMs([after(1)]), IDLE_MS);
-    assert.equal(signalMs([after(900)]), TIMEOUT_MS);
-  });
-
-  it("waits for a WebSocket's download, and not for its messages", () => {
+  it("waits for a WebSocket's download, and not for an answer to its message", () => {
     const record = { protocol: "upgraded", unansweredBytes: 200 } as const;
-    const webSocket = (received: number, sent: number) => (ms: number) => ({
-      ...flowing(received, sent)(ms),
-      record,
-    });
-    assert.equal(signalMs([webSocket(0, 1), webSocket(1, 0)]), IDLE_MS);
-    assert.equal(signalMs([webSocket(0, 50)]), 7_000 + IDLE_MS);
+    assert.equal(signalMs([(ms) => tlsConnection({ record, receivedMs: ms })]), IDLE_MS);
+    assert.equal(signalMs([(ms) => ({ ...flowing(0, 50)(ms), record })]), 7_000 + IDLE_MS);
   });
 
   it("does not wait for a message that has had no answer for longer than the timeout", () => {
