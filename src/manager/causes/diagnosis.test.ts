@@ -2,6 +2,8 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { defined } from "../../base/data/defined.ts";
 import type { VolumeID } from "../../base/ids.ts";
+import { withNetworkProblems } from "../../shared/cluster/nodes/network-problems.ts";
+import { STATUS_MESSAGES } from "../../shared/cluster/nodes/node-state.ts";
 import type { Listening, Node, Service, Task, TaskFindings } from "../../shared/cluster/objects.ts";
 import {
   makeNode,
@@ -442,6 +444,37 @@ it("a dead node is a warning for a global service, and a failure if it has the o
     ["warning", "its node does not answer (n2 is down)"],
   );
   assert.equal((await examine(web(), [lost], { nodes })).condition, "failing");
+});
+
+it("only a dead node and the services with data there offer its removal", async () => {
+  const dead: Node = {
+    ...makeNode({ id: "n2", hostname: "n2" }),
+    status: { state: "down", addr: "10.0.0.2" },
+  };
+  const nodes = [NODES[0] as Node, dead];
+  const { causes } = await examine(web(), [{ nodeID: "n2" }], { nodes });
+  assert.match(causes[0]?.fix ?? "", /^Start n2/);
+  assert.doesNotMatch(causes.map(({ fix }) => fix).join(), /node rm/);
+  assert.match(nodeCauses(dead)[0]?.fix ?? "", /'docker node rm n2'.*without the data/);
+});
+
+it("a lossy link or a broken path is named first, and its node is not called hung or dead", async () => {
+  for (const kind of ["loss", "path"] as const) {
+    for (const message of [STATUS_MESSAGES.hung, "heartbeat failure"]) {
+      const status = { state: "down", addr: "10.0.0.2", message } as const;
+      const node = withNetworkProblems({ ...makeNode({ id: "n2", hostname: "n2" }), status }, [
+        { kind, text: "a fault" },
+      ]);
+      const nodes = [NODES[0] as Node, node];
+      const { causes } = await examine(web(), [{ nodeID: "n2" }], { nodes });
+      assert.equal(causes[0]?.problem, "node n2: a fault");
+      assert.equal(nodeCauses(node)[0]?.problem, "a fault");
+      assert.doesNotMatch(
+        JSON.stringify([causes, nodeCauses(node)]),
+        /hangs|reboot|Start|node rm|remove/,
+      );
+    }
+  }
 });
 
 it("a closed tunnel concerns the services that use the tunnel", async () => {

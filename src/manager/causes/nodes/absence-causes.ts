@@ -7,6 +7,7 @@ import {
   awaitsNode,
   failoverOf,
   isJobOutcomeUnknown,
+  keepsData,
   mayReclaimSlot,
 } from "../../../shared/cluster/tasks/failover.ts";
 import { isInPhase, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
@@ -19,7 +20,8 @@ import { concerning, isGlobal, nodeOf, type Subject } from "../subject.ts";
 import { stayFix } from "../tasks/volume-causes.ts";
 import { awaitedCopiesOf } from "../tasks/volume-exits.ts";
 import { namesOf } from "../words.ts";
-import { returnFix } from "./node-causes.ts";
+import { linkFaultOf } from "./link-causes.ts";
+import { returnFix, returnOrRemovalFix } from "./node-causes.ts";
 
 /** An absence is only a warning while other tasks do the work: a replacement, or the rest of a global service. */
 export function absenceCauses({ snapshot, service, slots, running }: Subject): readonly Cause[] {
@@ -46,13 +48,14 @@ export function absenceCauses({ snapshot, service, slots, running }: Subject): r
         !isCovered &&
         mayBeReplaced(first) &&
         awaitedCopiesOf(snapshot, first).some(({ node }) => node === home);
+      const nodeFix = keepsData(first.spec) ? returnOrRemovalFix(home) : returnFix(home);
       return cause({
         kind: "node-down",
         severity: isCovered ? "warning" : "failing",
         problem: `${wait} (${absence})`,
         fix: stays
           ? stayFix(snapshot, first, home)
-          : `${lossWarning(snapshot, first, home)}${returnFix(home)}${wayOut(snapshot, service, nodes)}`,
+          : `${lossWarning(snapshot, first, home)}${nodeFix}${wayOut(snapshot, service, nodes)}`,
         ...concerning(tasks),
       });
     },
@@ -77,7 +80,7 @@ function lossWarning(snapshot: Snapshot, task: Task, home: Node): string {
 
 function wayOut(snapshot: Snapshot, service: Service, nodes: readonly Node[]): string {
   const { spec } = service;
-  if (isGlobal(service)) return "";
+  if (isGlobal(service) || nodes.some((node) => linkFaultOf(node))) return "";
   // The end of the wait would lead the task away from its data.
   const hasData = nodes.some(({ volumeClaims }) =>
     volumeClaims?.some((claim) => claim.service === spec.name),

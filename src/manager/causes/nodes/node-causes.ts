@@ -4,28 +4,30 @@ import type { ManagerWarning } from "../../../shared/cluster/nodes/manager-warni
 import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Node } from "../../../shared/cluster/objects.ts";
 import { byReason } from "../../../shared/cluster/ports/port-texts.ts";
-import { isPacketLoss, isTunnelProblem } from "../../dispatcher/nodes/network-messages.ts";
 import { type Cause, cause } from "../cause.ts";
 import { proxyCauses } from "../routes/proxy-causes.ts";
 import { nodeName } from "../words.ts";
 import { causesOfHost } from "./host-causes.ts";
+import { linkCauses, linkFaultOf } from "./link-causes.ts";
 import { unreachableManager } from "./manager-causes.ts";
 import { removalFix } from "./node-removal.ts";
 
 /** The problems do not name the node, because they are shown with it. */
 export function nodeCauses(node: Node): readonly Cause[] {
-  const { status, description, portProblems = [], networkProblems = [] } = node;
+  const { status, description, portProblems = [] } = node;
   const doctor = `Run 'weft doctor' on ${nodeName(node)}`;
   const about = (kind: Cause["kind"], severity: Cause["severity"], problem: string, fix: string) =>
     cause({ kind, severity, problem, fix, nodeIDs: [node.id] });
   const { kind: state } = nodeStateOf(node);
   const severity = state === "unreachable" || state === "Engine away" ? "failing" : "warning";
+  const fault = linkFaultOf(node);
   const absence =
     state === "never connected"
       ? `it has never connected: the join of ${status.addr} has failed, or is not finished`
-      : `its state is ${status.state}${status.message ? `: ${status.message}` : ""}`;
+      : `its state is ${status.state}${status.message && !fault ? `: ${status.message}` : ""}`;
   return [
-    ...(state === "ready" ? [] : [about("node-down", severity, absence, returnFix(node))]),
+    ...(fault ? [fault] : []),
+    ...(state === "ready" ? [] : [about("node-down", severity, absence, returnOrRemovalFix(node))]),
     ...unreachableManager(node),
     ...(description?.kernelProblems ?? []).map((problem) =>
       about("node-kernel", "failing", problem, `${doctor}. It names what the kernel lacks.`),
@@ -35,15 +37,7 @@ export function nodeCauses(node: Node): readonly Cause[] {
     ),
     ...causesOfHost(node),
     ...proxyCauses(node),
-    ...networkProblems.map((problem) => {
-      if (isPacketLoss(problem)) {
-        const fix = `${doctor}. It measures the loss. Drain the node until its link is repaired.`;
-        return about("packet-loss", "warning", problem, fix);
-      }
-      return isTunnelProblem(problem)
-        ? about("closed-tunnel", "failing", problem, `${doctor}. It says how to repair the tunnel.`)
-        : about("node-network", "warning", problem, `${doctor}.`);
-    }),
+    ...linkCauses(node).filter(({ problem }) => problem !== fault?.problem),
   ];
 }
 
@@ -55,8 +49,8 @@ export function managerCause({ id }: Node, { problem, fix }: ManagerWarning): Ca
 /** The fix for a node that takes no tasks because of its state. */
 export function returnFix(node: Node): string {
   const name = nodeName(node);
-  const removal = removalFix(node);
-  const forHost = `Start ${name}, or run 'weft doctor' there. ${removal}`;
+  if (linkFaultOf(node)) return `Repair the network of ${name}.`;
+  const forHost = `Start ${name}, or run 'weft doctor' there.`;
   const forDaemon = `Run 'weft doctor' on ${name}. Its daemon may be stopped or locked, or 2377/tcp closed.`;
   const state = nodeStateOf(node);
   switch (state.kind) {
@@ -65,7 +59,7 @@ export function returnFix(node: Node): string {
         ? `Wait for the Docker Engine on ${name}.`
         : forDaemon;
     case "never connected":
-      return `If the join has failed, remove the node with 'docker node rm --force ${node.id}'.`;
+      return `Finish the join of ${name}, or repeat it.`;
     case "reconnecting":
     case "daemon away":
       return state.isHostSilent ? forHost : forDaemon;
@@ -75,9 +69,30 @@ export function returnFix(node: Node): string {
       return state.isHung ? `Check the disks and the memory of ${name}, or reboot it.` : forHost;
     case "left":
     case "removed":
+      return `Let ${name} join again under its name, with its data disk mounted.`;
+  }
+}
+
+/** The fix for the node itself, and for a task with data there. A removal gives up that data, so no other cause offers it. */
+export function returnOrRemovalFix(node: Node): string {
+  const fix = returnFix(node);
+  if (linkFaultOf(node)) return fix;
+  const both = `${fix} ${removalFix(node)}`;
+  const state = nodeStateOf(node);
+  switch (state.kind) {
+    case "ready":
+    case "Engine away":
+      return fix;
+    case "never connected":
+      return `If the join has failed, remove the node with 'docker node rm --force ${node.id}'.`;
+    case "reconnecting":
+    case "daemon away":
+      return state.isHostSilent ? both : fix;
+    case "unreachable":
+      return state.isHung ? fix : both;
+    case "left":
+    case "removed":
       // The command has the ID, because a host that has joined again has two nodes of one name.
-      return node.volumeClaims === undefined
-        ? `Remove it with 'docker node rm ${node.id}'.`
-        : `Let ${name} join again under its name, with its data disk mounted. ${removal}`;
+      return node.volumeClaims === undefined ? `Remove it with 'docker node rm ${node.id}'.` : both;
   }
 }

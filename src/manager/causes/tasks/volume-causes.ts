@@ -48,7 +48,7 @@ import { AWAITS_HOME } from "../../scheduler/plan-schedule.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { type Cause, cause } from "../cause.ts";
 import { command } from "../commands.ts";
-import { returnFix } from "../nodes/node-causes.ts";
+import { returnOrRemovalFix } from "../nodes/node-causes.ts";
 import { removalFix } from "../nodes/node-removal.ts";
 import { merged, nodeOf, type Subject, type TaskCause } from "../subject.ts";
 import { namesOf, nodeName, slotName, someOf } from "../words.ts";
@@ -211,7 +211,9 @@ function homeFix(snapshot: Snapshot, task: Task, home: Node): string {
     const again = namesakesOf(snapshot, locationOf(home)).find(
       ({ createdAt }) => createdAt >= home.createdAt,
     );
-    return again === undefined ? returnFix(home) : `${rejoinFix(task, again)} ${removalFix(home)}`;
+    return again === undefined
+      ? returnOrRemovalFix(home)
+      : `${rejoinFix(task, again)} ${removalFix(home)}`;
   }
   if (home.spec.availability === "active")
     return `To start the task with its data, ${name} has to have room and meet the constraints.`;

@@ -232,6 +232,12 @@ export interface SpareCopy {
   readonly state: "unwritten" | "forgotten";
 }
 
+/**
+ * `loss`: a link loses packets at random. `tunnel`: a tunnel loses all packets, or all of one sort. `path`: the node
+ * runs, and the leader does not reach it.
+ */
+export type NetworkProblemKind = "loss" | "tunnel" | "path" | "other";
+
 export interface Node extends ObjectMeta {
   readonly id: NodeID;
   /** Written by the API. */
@@ -244,6 +250,8 @@ export interface Node extends ObjectMeta {
   readonly portProblems?: readonly PortProblem[];
   /** The node's problems on the network. Written by the dispatcher, from the reports of all nodes. */
   readonly networkProblems?: readonly string[];
+  /** The kind of each of these texts. A leader of 0.6.0 changes only the texts, so they are the keys. */
+  readonly networkProblemKinds?: Readonly<Record<string, NetworkProblemKind>>;
   /** The node has gone down twice within a minute, so its tasks give way to their replacements. Written by the dispatcher. */
   readonly isFlapping?: true;
   /** Written by local-volumes, and by the API when a user gives up a copy. */

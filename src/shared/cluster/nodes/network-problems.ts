@@ -1,0 +1,36 @@
+/** Reads and writes a node's network problems together with their kinds. */
+import type { NetworkProblemKind, Node } from "../objects/node.ts";
+
+export interface NetworkProblem {
+  readonly kind: NetworkProblemKind;
+  readonly text: string;
+}
+
+export function networkProblemsOf(node: Node): readonly NetworkProblem[] {
+  const { networkProblems = [], networkProblemKinds = {} } = node;
+  return networkProblems.map((text) => ({ kind: networkProblemKinds[text] ?? kindIn(text), text }));
+}
+
+export function withNetworkProblems(node: Node, problems: readonly NetworkProblem[]): Node {
+  const { networkProblems: _texts, networkProblemKinds: _kinds, ...rest } = node;
+  if (problems.length === 0) return rest;
+  return {
+    ...rest,
+    networkProblems: problems.map(({ text }) => text),
+    networkProblemKinds: Object.fromEntries(problems.map(({ text, kind }) => [text, kind])),
+  };
+}
+
+/** Whether the node runs although the leader does not reach it. Other nodes may still use its tasks. */
+export function hasBrokenPath(node: Node): boolean {
+  return networkProblemsOf(node).some(({ kind }) => kind === "path");
+}
+
+const TUNNEL_TEXTS =
+  /: no tunnel$|^an MTU black hole |^\d+\/udp is closed from |^what it sends to /;
+
+/** A leader of 0.6.0 stores no kinds. These are its texts. */
+function kindIn(text: string): NetworkProblemKind {
+  if (text.startsWith("the network loses packets ")) return "loss";
+  return TUNNEL_TEXTS.test(text) ? "tunnel" : "other";
+}
