@@ -152,6 +152,7 @@ export class RunningNode {
         onApiConnection,
         failedMembers: () => running?.failedMembers() ?? [],
         goneTasks: (nodeID) => running?.member.membership.goneTasks(nodeID) ?? [],
+        isAliveInGossip: (nodeID) => running?.member.membership.isAlive(nodeID) ?? false,
         hasSession: () => running?.member.hasSession ?? false,
         onStale: () => events.onStale(),
         onLostEntries: () => events.onLostEntries(),

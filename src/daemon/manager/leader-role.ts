@@ -46,6 +46,8 @@ export interface LeaderComponents {
   readonly imageStore: ImageSource;
   /** IDs of the tasks that a node has announced as gone in the gossip. */
   readonly goneTasks: (nodeID: string) => readonly string[];
+  /** Whether this manager's gossip has the node as alive. */
+  readonly isAliveInGossip: (nodeID: string) => boolean;
 }
 
 /** A new one is created each time this manager becomes the leader. */
@@ -76,6 +78,7 @@ export class LeaderRole implements Startable {
       plugins,
       imageStore,
       goneTasks,
+      isAliveInGossip: components.isAliveInGossip,
       onGone: () => this.gossipKeys.shutOut(),
     });
     this.gossipKeys = new GossipKeys({

@@ -77,6 +77,8 @@ export interface ManagerInit extends ManagerStoreInit {
   readonly failedMembers: () => readonly string[];
   /** IDs of the tasks that a node has announced as gone in the gossip. */
   readonly goneTasks: (nodeID: string) => readonly string[];
+  /** Whether this manager's gossip has the node as alive. */
+  readonly isAliveInGossip: (nodeID: string) => boolean;
   /** Whether this node's agent has a session with a leader. */
   readonly hasSession: () => boolean;
 }
@@ -373,6 +375,7 @@ export class ManagerRole implements Startable {
       usesEtcd: () => this.#store.usesEtcd,
       onAlone: () => void this.#shrink(),
       goneTasks: this.#init.goneTasks,
+      isAliveInGossip: this.#init.isAliveInGossip,
     });
     try {
       await leader.start();

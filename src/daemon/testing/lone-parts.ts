@@ -15,6 +15,7 @@ export const LONE_MANAGER = {
   onApiConnection: refuse,
   failedMembers: () => [],
   goneTasks: () => [],
+  isAliveInGossip: () => false,
   hasSession: () => false,
   onStale: () => {},
   onLostEntries: () => {},

@@ -70,6 +70,8 @@ export interface DispatcherComponents {
   readonly onGone?: () => void;
   /** IDs of the tasks that a node has announced as gone in the gossip. */
   readonly goneTasks?: (nodeID: string) => readonly string[];
+  /** Whether this manager's gossip has the node as alive. */
+  readonly isAliveInGossip?: (nodeID: string) => boolean;
 }
 
 export class Dispatcher implements Startable {
@@ -106,7 +108,7 @@ export class Dispatcher implements Startable {
     this.#heartbeats = new Heartbeats(store, components.nodeID, sessions);
     this.#reports = new ReportWriter({ store, clock, log });
     this.#survey = new KernelSurvey(clock);
-    this.#diagnosis = new NetworkDiagnosis({ store, clock, log });
+    this.#diagnosis = new NetworkDiagnosis(components);
     this.#stateWriter = new StateWriter(store, log);
     this.#attachments = new Attachments(store);
     this.#logs = new LogBroker({ store, clock, sessionOf: (nodeID) => sessions.get(nodeID) });

@@ -223,6 +223,30 @@ describe("gossip between nodes", { skip }, () => {
     await healed;
   });
 
+  test("a broken path to the leader leaves a database to the nodes that reach it", async () => {
+    const [leader, entry, home] = [swarm.manager, swarm.host(2), swarm.host(3)];
+    const pinned = ["--constraint=node.hostname==n3", "--mount=src=db,dst=/data"];
+    await swarm.create("db", "-p", "8091:80", ...pinned, "nginx");
+    await swarm.answering(8091);
+    await fault(leader, "prerouting priority -400", `ip saddr ${home.ip} drop`);
+    try {
+      // A successor appears after 30 s, which is longer than a dead node stays in the mesh.
+      await until(async () => (await swarm.tasks("db")).length > 1, {
+        what: "the end of the task's wait",
+        timeoutMs: NAMED_MS_MAX,
+      });
+      await entry.execOk(["curl", "-sSfm", "30", `${entry.ip}:8091`]);
+      const { stdout } = await weft(leader, "why");
+      assert.match(stdout, /node n3\s+Problem: .*the path between it and the leader n1 is broken/);
+      assert.doesNotMatch(stdout, /node rm|Start n3/);
+    } finally {
+      await endFault(leader);
+    }
+    await swarm.allReady();
+    await swarm.remove("db");
+    await swarm.converged("web");
+  });
+
   test("a host that is cut off is down, keeps serving what it reaches, and ends replaced tasks when it returns", async (t) => {
     const name = "hosted";
     // With the heartbeat alone it would be ready for more than two minutes.

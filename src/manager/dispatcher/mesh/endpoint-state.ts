@@ -2,6 +2,7 @@
 
 import { present } from "../../../base/data/defined.ts";
 import type { AttachmentID, TaskID } from "../../../base/ids.ts";
+import { hasBrokenPath } from "../../../shared/cluster/nodes/network-problems.ts";
 import { nodeStateOf, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Node, Task } from "../../../shared/cluster/objects.ts";
 import {
@@ -34,8 +35,17 @@ export interface EndpointFacts extends EndpointEvidence {
 /** What the store and the probes together say about a task. A suspected task keeps its connections, and a lost one does not. */
 type Reach = "reached" | "Engine away" | Suspicion["condition"] | "lost";
 
+/** A suspicion does not expire while only the leader's path to the node is broken. */
+export function suspicionOf(
+  endpoint: TaskID,
+  node: Node,
+  { suspicions }: EndpointEvidence,
+): Suspicion["condition"] | undefined {
+  return suspicions.get(endpoint)?.condition ?? (hasBrokenPath(node) ? "unreachable" : undefined);
+}
+
 function reachOf(task: Task, node: Node, facts: EndpointEvidence): Reach {
-  const suspected = facts.suspicions.get(task.id)?.condition;
+  const suspected = suspicionOf(task.id, node, facts);
   if (facts.lost.has(task.id)) return suspected ?? "lost";
   switch (presenceOf(task, node)) {
     case "present":
@@ -75,10 +85,20 @@ export function endpointState(
       return suspect;
     case "unreachable":
     case "hung":
-      return isReplaced(task, ofService) ? undefined : suspect;
+      if (isReplaced(task, ofService)) return undefined;
+      // Requests for a host name would wait for a suspect, also on the nodes that reach it.
+      return wouldServe && hasBrokenPath(node) && runsOnlyThere(task, ofService)
+        ? { state: "live" }
+        : suspect;
     case "lost":
       return undefined;
   }
+}
+
+/** Whether the task runs, and its service runs on no other node. */
+function runsOnlyThere({ nodeID, status }: Task, ofService: readonly Task[]): boolean {
+  const runsElsewhere = (other: Task) => other.nodeID !== nodeID && isInPhase(other, "running");
+  return status.state === "running" && !ofService.some(runsElsewhere);
 }
 
 /** A task with local data stays wanted beside its replacement. */

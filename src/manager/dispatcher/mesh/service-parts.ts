@@ -28,7 +28,13 @@ import {
 import { serviceNetworks } from "../../store/queries/service-networks.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { attachmentsOfNetwork } from "../attachment-index.ts";
-import { asEndpoint, type EndpointFacts, endpointState, interruptionOf } from "./endpoint-state.ts";
+import {
+  asEndpoint,
+  type EndpointFacts,
+  endpointState,
+  interruptionOf,
+  suspicionOf,
+} from "./endpoint-state.ts";
 import { meshPorts, portTargetsOf, publishedTasks, routedPorts } from "./published-ports.ts";
 import { endpointBalance, serviceBalance } from "./service-balance.ts";
 
@@ -157,7 +163,7 @@ export function containersOfNetwork(
     const { kind } = nodeStateOf(node);
     const isHostGone =
       (kind === "unreachable" || kind === "left") && !facts.answering.has(endpoint);
-    if ((facts.lost.has(endpoint) || isHostGone) && !facts.suspicions.has(endpoint)) continue;
+    if ((facts.lost.has(endpoint) || isHostGone) && !suspicionOf(endpoint, node, facts)) continue;
     const names = [...aliases, ...(containerID === undefined ? [] : [shortID(containerID)])];
     containers.set(id, {
       taskID: id,

@@ -6,11 +6,12 @@ import type { Clock, Timer } from "../../../base/clock.ts";
 import { present } from "../../../base/data/defined.ts";
 import { Reconciler, type Startable } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
+import { withNetworkProblems } from "../../../shared/cluster/nodes/network-problems.ts";
 import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
-import type { Node } from "../../../shared/cluster/objects.ts";
 import type { PeerProblem } from "../../../shared/protocol/assignment.ts";
 import { findCluster } from "../../store/queries/finders.ts";
 import type { Store } from "../../store/store.ts";
+import { BrokenPaths } from "./broken-paths.ts";
 import { Flaps } from "./flaps.ts";
 import { type NetworkFacts, networkMessages, SKEW_MS_MAX } from "./network-messages.ts";
 
@@ -21,12 +22,18 @@ const RIVAL_MS = 60_000;
 const SKEW_STEP_MS = 10_000;
 /** Sessions of one node that are remembered for this check. */
 const SESSIONS_MAX = 8;
+/** The pause between two looks at the gossip, while a node is unreachable. */
+const PATH_CHECK_MS = 2_500;
 const DEFAULT_DATA_PATH_PORT = 4_789;
 
 export interface NetworkDiagnosisComponents {
   readonly store: Store;
   readonly clock: Clock;
   readonly log: Logger;
+  /** This manager's own node. */
+  readonly nodeID?: string;
+  /** Whether this manager's gossip has the node as alive. */
+  readonly isAliveInGossip?: (nodeID: string) => boolean;
 }
 
 interface SessionStart {
@@ -47,11 +54,14 @@ export class NetworkDiagnosis implements Startable {
   readonly #skews = new Map<string, Skew>();
   readonly #sessions = new Map<string, readonly SessionStart[]>();
   readonly #flaps = new Flaps();
+  readonly #paths: BrokenPaths;
+  #pathTimer: Timer | undefined;
   #timer: Timer | undefined;
   #flapTimer: Timer | undefined;
 
   constructor(components: NetworkDiagnosisComponents) {
     this.#components = components;
+    this.#paths = new BrokenPaths(components.isAliveInGossip ?? (() => false));
     this.#loop = new Reconciler({
       pass: () => this.#pass(),
       onError: (error) => components.log.error("nodes' network problems not stored", { error }),
@@ -67,6 +77,7 @@ export class NetworkDiagnosis implements Startable {
     this.#timer?.cancel();
     await this.#loop.stop();
     this.#flapTimer?.cancel();
+    this.#pathTimer?.cancel();
   }
 
   /** The set of nodes or their addresses may have changed. */
@@ -144,20 +155,21 @@ export class NetworkDiagnosis implements Startable {
   async #storeProblems(): Promise<void> {
     const { store, log } = this.#components;
     const messages = networkMessages(this.#facts());
+    const textsOf = (nodeID: string) => (messages.get(nodeID) ?? []).map(({ text }) => text);
     const changed = store
       .view()
       .list("node")
-      .filter((node) => !isSame(node.networkProblems ?? [], messages.get(node.id) ?? []));
+      .filter((node) => !isSame(node.networkProblems ?? [], textsOf(node.id)));
     if (changed.length === 0) return;
     await store.update((tx) => {
       for (const { id } of changed) {
         const node = tx.get("node", id);
-        if (node !== undefined) tx.put("node", withProblems(node, messages.get(id) ?? []));
+        if (node !== undefined) tx.put("node", withNetworkProblems(node, messages.get(id) ?? []));
       }
     });
     for (const { id, description, networkProblems: before = [] } of changed) {
       const about = { nodeID: id, hostname: description?.hostname ?? "" };
-      const after = messages.get(id) ?? [];
+      const after = textsOf(id);
       for (const problem of after) {
         if (!before.includes(problem))
           log.warn("a node has network problems", { ...about, problem });
@@ -171,6 +183,7 @@ export class NetworkDiagnosis implements Startable {
 
   #facts(): NetworkFacts {
     const view = this.#components.store.view();
+    const broken = this.#brokenPaths();
     const nodes = view.list("node").flatMap((member) => {
       const { id, status, description } = member;
       const { state, addr, dataPathAddr } = status;
@@ -180,6 +193,7 @@ export class NetworkDiagnosis implements Startable {
         hostname: description?.hostname ?? id,
         addr,
         isDown: state === "down" || nodeStateOf(member).kind === "never connected",
+        cutOffFrom: broken.has(id) ? this.#components.nodeID : undefined,
         ownAddresses: description?.addresses ?? [],
       };
       return [dataPathAddr === undefined ? node : { ...node, dataPathAddr }];
@@ -194,6 +208,19 @@ export class NetworkDiagnosis implements Startable {
       rivals: this.#rivals(),
       dataPathPort: findCluster(view)?.dataPathPort ?? DEFAULT_DATA_PATH_PORT,
     };
+  }
+
+  #brokenPaths(): ReadonlySet<string> {
+    const { store, clock, nodeID } = this.#components;
+    const others = store
+      .view()
+      .list("node")
+      .filter(({ id }) => id !== nodeID);
+    const broken = this.#paths.update(others, clock.monotonic());
+    this.#pathTimer?.cancel();
+    if (this.#paths.isWatching)
+      this.#pathTimer = clock.timer("broken paths", PATH_CHECK_MS, () => this.markDirty());
+    return broken;
   }
 
   #rivals(): ReadonlyMap<string, readonly string[]> {
@@ -214,11 +241,6 @@ export class NetworkDiagnosis implements Startable {
     }
     return rivals;
   }
-}
-
-function withProblems(node: Node, problems: readonly string[]): Node {
-  const { networkProblems: _, ...rest } = node;
-  return problems.length === 0 ? rest : { ...rest, networkProblems: problems };
 }
 
 function isSame(a: readonly string[], b: readonly string[]): boolean {

@@ -1,5 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import {
+  networkProblemsOf,
+  withNetworkProblems,
+} from "../../../shared/cluster/nodes/network-problems.ts";
+import { makeNode } from "../../../shared/cluster/testing/factories.ts";
 import type { PeerProblem } from "../../../shared/protocol/assignment.ts";
 import { type NetworkFacts, networkMessages } from "./network-messages.ts";
 
@@ -15,9 +20,8 @@ function messages(
 ): Readonly<Record<string, readonly string[]>> {
   const nodes = NODES.slice(0, 3);
   const facts = { nodes, skews: new Map(), rivals: new Map(), dataPathPort: 4789, ...more };
-  return Object.fromEntries(
-    networkMessages({ ...facts, reports: new Map(Object.entries(reports)) }),
-  );
+  const found = networkMessages({ ...facts, reports: new Map(Object.entries(reports)) });
+  return Object.fromEntries([...found].map(([id, all]) => [id, all.map(({ text }) => text)]));
 }
 
 test("without reports there are no problems", () => {
@@ -194,4 +198,23 @@ test("a node speaks of itself and its own pairs only, and not of strangers", () 
     unknown: [{ kind: "udp", peer: "id1" }],
   });
   assert.deepEqual(reported, {});
+});
+
+test("a host's name changes no problem's kind, also if a leader of 0.6.0 has stored only the text", () => {
+  const nodes = NODES.map((node, at) => ({ ...node, hostname: `tunnel${at}` }));
+  const facts = { nodes, skews: new Map(), rivals: new Map(), dataPathPort: 4789 };
+  const reported = {
+    other: ["tcp", "udp", "key"],
+    tunnel: ["tunnel", "oneway", "mtu", "checksum"],
+    loss: ["loss"],
+  } as const;
+  for (const [expected, kinds] of Object.entries(reported)) {
+    for (const kind of kinds) {
+      const reports = new Map([["id1", [{ kind, peer: "id2" }]]]);
+      const problems = networkMessages({ ...facts, reports }).get("id1") ?? [];
+      const stored = withNetworkProblems(makeNode(), problems);
+      for (const node of [stored, { ...stored, networkProblemKinds: {} }])
+        assert.equal(networkProblemsOf(node)[0]?.kind, expected, kind);
+    }
+  }
 });

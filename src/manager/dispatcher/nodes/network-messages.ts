@@ -2,6 +2,8 @@
  * Turns the nodes' reports about the network into messages on the nodes with the fault. If two nodes do not reach each
  * other, the fault is with the one that more others do not reach either. Pure.
  */
+import type { NetworkProblem } from "../../../shared/cluster/nodes/network-problems.ts";
+import type { NetworkProblemKind } from "../../../shared/cluster/objects/node.ts";
 import { CLOSED_PORTS } from "../../../shared/mesh/gossip-report.ts";
 import type { PeerProblem, PeerProblemKind } from "../../../shared/protocol/assignment.ts";
 
@@ -12,6 +14,8 @@ export interface DiagnosedNode {
   readonly addr: string;
   /** The node counts as down, but its packets may still arrive and not be understood. */
   readonly isDown?: boolean;
+  /** The leader's ID, if the node runs and the leader does not reach it. */
+  readonly cutOffFrom?: string | undefined;
   /** The end of the node's tunnels, if it differs from `addr`. */
   readonly dataPathAddr?: string;
   /** The addresses on the host's links. Empty or absent until the node has described itself. */
@@ -36,7 +40,14 @@ const NAMES_MAX = 3;
 
 type PairKind = Exclude<PeerProblemKind, "silent" | "name" | "oneway" | "checksum">;
 
-const LOSS_TEXT = "the network loses packets";
+const PAIR_KINDS: Readonly<Record<PairKind, NetworkProblemKind>> = {
+  udp: "other",
+  tcp: "other",
+  key: "other",
+  tunnel: "tunnel",
+  mtu: "tunnel",
+  loss: "loss",
+};
 
 const PAIR_TEXTS: Readonly<Record<PairKind, (others: string, port: number) => string>> = {
   udp: (others) => `7946/udp is closed between it and ${others}`,
@@ -45,30 +56,23 @@ const PAIR_TEXTS: Readonly<Record<PairKind, (others: string, port: number) => st
   tunnel: (others, port) => `${port}/udp is closed between it and ${others}: no tunnel`,
   mtu: (others) =>
     `an MTU black hole between it and ${others}: only small packets pass through the tunnel`,
-  loss: (others) => `${LOSS_TEXT} between it and ${others}`,
+  loss: (others) => `the network loses packets between it and ${others}`,
 };
 
 /** Problems that also a node that is down can have: packets that cannot be decrypted, a second host with its name, or a lossy link. */
 const KINDS_OF_DOWN_NODES: ReadonlySet<PeerProblemKind> = new Set(["key", "name", "loss"]);
 
-/** Whether a stored message says that a tunnel loses packets: all, those of one direction, large ones or damaged ones. */
-export function isTunnelProblem(message: string): boolean {
-  return message.includes(" tunnel") || message.includes("/udp is closed from ");
-}
-
-export function isPacketLoss(message: string): boolean {
-  return message.startsWith(LOSS_TEXT);
-}
-
 /** By node. Nodes without a problem are missing. */
-export function networkMessages(input: NetworkFacts): ReadonlyMap<string, readonly string[]> {
+export function networkMessages(
+  input: NetworkFacts,
+): ReadonlyMap<string, readonly NetworkProblem[]> {
   const byID = new Map(input.nodes.map((node) => [node.nodeID, node]));
   const facts = { ...input, reports: relevantReports(input.reports, byID) };
   const up = input.nodes.filter(({ isDown }) => isDown !== true);
-  const messages = new Map<string, string[]>();
-  const report = (nodeID: string, text: string) => {
-    const texts = messages.get(nodeID) ?? [];
-    if (!texts.includes(text)) messages.set(nodeID, [...texts, text]);
+  const messages = new Map<string, NetworkProblem[]>();
+  const report = (nodeID: string, text: string, kind: NetworkProblemKind = "other") => {
+    const known = messages.get(nodeID) ?? [];
+    if (!known.some((one) => one.text === text)) messages.set(nodeID, [...known, { kind, text }]);
   };
   for (const [reporter, problems] of facts.reports) {
     for (const { kind, peer, detail = "" } of problems) {
@@ -101,18 +105,22 @@ export function networkMessages(input: NetworkFacts): ReadonlyMap<string, readon
     // A node that receives nothing does not know that the other one does.
     const symmetric = kind === "tunnel" ? pairs.filter((pair) => !isOneWay(pair)) : pairs;
     for (const [blamed, others] of blame(symmetric, kind === "tunnel" ? distinct : pairs, byID)) {
-      report(blamed, PAIR_TEXTS[kind](namesOf(others), facts.dataPathPort));
+      report(blamed, PAIR_TEXTS[kind](namesOf(others), facts.dataPathPort), PAIR_KINDS[kind]);
     }
   }
   for (const [blamed, others] of blame(directed, distinct, byID)) {
     const isLost = (from: string, to: string) => directed.some(([a, b]) => a === from && b === to);
     const from = others.filter((other) => isLost(other, blamed));
     const to = others.filter((other) => isLost(blamed, other));
-    if (from.length > 0) report(blamed, oneWayText(namesOf(from), "it", facts.dataPathPort));
-    if (to.length > 0) report(blamed, oneWayText("it", namesOf(to), facts.dataPathPort));
+    if (from.length > 0)
+      report(blamed, oneWayText(namesOf(from), "it", facts.dataPathPort), "tunnel");
+    if (to.length > 0) report(blamed, oneWayText("it", namesOf(to), facts.dataPathPort), "tunnel");
   }
   for (const [nodeID, pairs] of Map.groupBy(directedOf("checksum", facts), ([from]) => from)) {
-    report(nodeID, checksumText(namesOf(pairs.map(([, to]) => to))));
+    report(nodeID, checksumText(namesOf(pairs.map(([, to]) => to))), "tunnel");
+  }
+  for (const { nodeID, cutOffFrom } of input.nodes) {
+    if (cutOffFrom !== undefined) report(nodeID, pathText(namesOf([cutOffFrom])), "path");
   }
   for (const { nodeID } of up) {
     const skewMs = facts.skews.get(nodeID) ?? 0;
@@ -220,6 +228,10 @@ function foreignAddress(node: DiagnosedNode | undefined): string | undefined {
 
 function foreignText(address: string, port: number): string {
   return `no link of its host has ${address}: the address is mistyped (--advertise-addr, --data-path-addr), or NAT does not translate ${port}/udp to and from it`;
+}
+
+function pathText(leader: string): string {
+  return `it runs, but the path between it and the leader ${leader} is broken`;
 }
 
 function oneWayText(from: string, to: string, port: number): string {

@@ -172,6 +172,11 @@ export class NodeGossip implements AgentGossip {
     return gone.map(({ taskID }) => taskID);
   }
 
+  /** Whether the member answers, directly or through other members. */
+  isAlive(nodeID: string): boolean {
+    return this.#stateOf(nodeID) === "alive";
+  }
+
   report(): GossipReport {
     const { node, problem } = this.#member;
     const now = this.#components.clock.monotonic();

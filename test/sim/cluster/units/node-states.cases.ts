@@ -327,3 +327,65 @@ scenario(
     await upTo(35, () => keepsOnly(client));
   },
 );
+
+/** Cuts only the path between the leader and the scene's node. The client is a node that reaches both. */
+function breakPath({ cluster, node, others }: Scene) {
+  const { network } = cluster.world;
+  const leader = cluster.leader as SimNode;
+  const ends = [network.cut(leader.host, node.host), network.cut(node.host, leader.host)];
+  const client = others.find((other) => other !== leader) as SimNode;
+  const repair = () => {
+    for (const end of ends) end();
+  };
+  return { leader, client, repair };
+}
+
+for (const size of [ONE, { nodes: 4, managers: 3 }]) {
+  scenario(
+    `a broken path to the leader of ${size.managers} costs an only task no client on other nodes, even if that manager restarts`,
+    size,
+    async (stage) => {
+      const scene = await setUp(stage, ({ nodes, managers }) =>
+        nodes.findLast((one) => !managers.includes(one)),
+      );
+      const { cluster, node, upTo, keepsOnly } = scene;
+      const { leader, client, repair } = breakPath(scene);
+      await upTo(60, () => keepsOnly(client));
+      assert.equal(client.proxy.view?.routes[0]?.suspect, undefined, "no request waits");
+      assert.deepEqual(statesAt(client, scene.replica), [], "a replaced task has no clients");
+      assert.deepEqual(cluster.objectOf(node)?.networkProblems, [
+        `it runs, but the path between it and the leader ${leader.name} is broken`,
+      ]);
+      await leader.stopDaemon();
+      leader.startDaemon();
+      await upTo(110, () => keepsOnly(client));
+      repair();
+      await upTo(140, () => keepsOnly(client));
+      await stage.converge();
+      assert.equal(cluster.objectOf(node)?.networkProblems, undefined);
+    },
+  );
+}
+
+scenario(
+  "behind a broken path, pinned tasks without data keep their clients until their host dies",
+  ONE,
+  async (stage) => {
+    const { cluster, random } = stage;
+    const scene = await setUp(stage, worker);
+    const Placement = { Constraints: [`node.id==${scene.node.nodeID}`] };
+    const TaskTemplate = { ContainerSpec: { Image }, Networks, Placement };
+    const modes = { web3: { Replicated: { Replicas: 1 } }, web4: { Global: {} } };
+    for (const [Name, Mode] of Object.entries(modes))
+      await create(cluster, random, { Name, Mode, TaskTemplate });
+    await scene.upTo(10);
+    const pinned = cluster.programs.filter(({ service }) => service in modes);
+    const { client } = breakPath(scene);
+    const states = () => pinned.flatMap((task) => statesAt(client, task));
+    await scene.upTo(60, () => assert.deepEqual(states(), ["live", "live"]));
+    scene.node.powerOff();
+    await scene.upTo(90);
+    assert.deepEqual(states(), []);
+    assert.equal(cluster.objectOf(scene.node)?.networkProblems, undefined);
+  },
+);
