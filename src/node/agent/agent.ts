@@ -61,6 +61,7 @@ import { NodeQueries } from "./node-queries.ts";
 import { NodeVolumes } from "./node-volumes.ts";
 import { SecretMask } from "./secret-mask.ts";
 import { SessionReports } from "./session-reports.ts";
+import { withEncryptedIngress } from "./stored-mesh.ts";
 import type { TaskProbes } from "./tasks/findings/task-probes.ts";
 import { LinkWatch } from "./tasks/link-watch.ts";
 import { type TaskProcessReader, taskProcesses } from "./tasks/processes.ts";
@@ -140,6 +141,7 @@ export class Agent implements Startable, SessionHandler {
   readonly #gossip: AgentGossip;
   readonly #link: KeeperLink;
   readonly #files: TaskFiles;
+  readonly #datapath: MeshDatapath;
   readonly #applier: MeshApplier;
   readonly #proxy: ProxyLink;
   readonly #silent: SilentTasks;
@@ -190,6 +192,7 @@ export class Agent implements Startable, SessionHandler {
     this.#volumes = new NodeVolumes(sharedWith("NodeVolumes"), join(init.dataDir, "agent"));
     this.reports = new SessionReports(facts);
     this.#announcement = new OwnAnnouncement(shared);
+    this.#datapath = datapath;
     this.#applier = new MeshApplier({
       ...sharedWith("MeshApplier"),
       link,
@@ -262,6 +265,7 @@ export class Agent implements Startable, SessionHandler {
     await this.#volumes.start();
     const saved = await this.#stateFiles.read();
     if (saved !== undefined) {
+      const isEncrypted = await this.#datapath.hasEncryptedTunnel();
       const { statuses, drainingSince = {}, mesh, runtime } = saved;
       this.#facts.set("last", { statuses, drainingSince });
       this.#describer.remember(runtime);
@@ -269,7 +273,7 @@ export class Agent implements Startable, SessionHandler {
       this.#facts.set("assigned", { tasks, isCurrent: false });
       this.#gossip.endpoints.restoreHidden(saved.hidden ?? []);
       this.#gossip.endpoints.restoreReady(new Map(saved.ready));
-      if (mesh !== undefined) this.#setMesh(mesh);
+      if (mesh !== undefined) this.#setMesh(isEncrypted ? withEncryptedIngress(mesh) : mesh);
     }
     this.#link.start();
     this.#describer.start();

@@ -10,7 +10,7 @@ test("the mesh of an earlier version is read whole, and is the same after it was
   const { mesh: stored } = JSON.parse(readFileSync(RECORDED, "utf8"));
   const [service] = stored.services;
   const [endpoint] = service.endpoints;
-  Object.assign(stored.network, { subnet6: "fd00::/64", mtu: 1_400 });
+  Object.assign(stored.network, { subnet6: "fd00::/64", mtu: 1_400, encrypted: true });
   Object.assign(endpoint, { ipv6Ports: ["tcp/80"], ledPorts: ["tcp/8080/80"] });
   stored.networks[0].services[0].endpoints[0].addresses.push("fd00:1::5");
   const mesh = meshOfStored(stored);

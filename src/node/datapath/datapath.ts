@@ -4,7 +4,7 @@
  */
 
 import { OPEN_GATE } from "../../shared/mesh/gate.ts";
-import { TASK_LINK_PREFIX } from "../../shared/mesh/kernel-names.ts";
+import { LINK, TASK_LINK_PREFIX } from "../../shared/mesh/kernel-names.ts";
 import { tunnelAddressOf } from "../../shared/mesh/mesh.ts";
 import {
   type DatapathComponents,
@@ -23,6 +23,8 @@ import { type MeshView, overlayLinkKey } from "./desired/mesh-view.ts";
 import type { InterfaceAddresses } from "./desired/publish-interfaces.ts";
 import type { EncryptedTunnels } from "./encryption/encrypted-tunnels.ts";
 import type { Forwarding } from "./firewalls/engine-firewall.ts";
+import { hostNetwork } from "./host/host-network.ts";
+import { decodeNetwork } from "./host/read-network.ts";
 import { removeOffload } from "./offload/offload.ts";
 import type { Drift } from "./plan/drifts.ts";
 import { plan, sizeOf } from "./plan/kernel-plan.ts";
@@ -193,6 +195,11 @@ export class Datapath {
   noteLinkEvent(): void {
     this.#links.noteEvent();
     this.#onLinks();
+  }
+
+  async hasEncryptedTunnel(): Promise<boolean> {
+    const { state } = decodeNetwork(await hostNetwork.list());
+    return state.links.get(LINK)?.encrypted === true;
   }
 
   /** Calls back when the result of `lostAddresses` may have changed. */

@@ -242,6 +242,10 @@ export class FakeDatapath implements MeshDatapath {
     this.audits += 1;
   }
 
+  async hasEncryptedTunnel(): Promise<boolean> {
+    return false;
+  }
+
   async lostAddresses(): Promise<readonly string[]> {
     return this.#lost;
   }
