@@ -8,48 +8,57 @@ import { ConflictError } from "../../../base/errors.ts";
 import { Reconciler, type Startable } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
 import { shortList } from "../../../base/text/short-list.ts";
-import type { Cluster, Node } from "../../../shared/cluster/objects.ts";
+import { nodeStateOf, servesNothing } from "../../../shared/cluster/nodes/node-state.ts";
+import type { Node } from "../../../shared/cluster/objects.ts";
 import { hasEncryption, wantedGeneration } from "../../store/queries/encryption.ts";
 import { findCluster } from "../../store/queries/finders.ts";
 import type { Snapshot, Store } from "../../store/store.ts";
 import { ROTATION_MS } from "../gossip-keys.ts";
 
-/** A node that does not complete a change holds back the next one for this long at most. */
-const UNSETTLED_MS_MAX = 24 * 3_600_000;
+/** The pause between two checks whether a change is due. */
+const CHECK_MS = 60_000;
+/** A node that is down may only be cut off from the leader. After this time without a change, it delays no new keys. */
+const DOWN_MS_MAX = 24 * 3_600_000;
 
-type TunnelKeys = NonNullable<Cluster["tunnelKeys"]>;
-
-/** The next generation if it is due, or else the time until the next look. Empty without an encrypted network. */
-export function nextKeys(
-  snapshot: Snapshot,
-  nowMs: number,
-): { readonly keys?: TunnelKeys; readonly againMs?: number } {
-  const cluster = findCluster(snapshot);
-  if (cluster === undefined || !snapshot.list("network").some(hasEncryption)) return {};
-  const { tunnelKeys } = cluster;
-  if (tunnelKeys === undefined) return { keys: { generation: 1, changedAt: nowMs } };
+/**
+ * Only a daemon with a session can follow a change, and its peers keep at most two generations. So a scheduled change
+ * waits for all nodes. WireGuard still replaces its session keys meanwhile.
+ */
+function isDue(snapshot: Snapshot, nowMs: number): boolean {
+  const keys = findCluster(snapshot)?.tunnelKeys;
+  if (keys === undefined) return true;
   // A clock that was set back must not delay the next change.
-  const ageMs = Math.abs(nowMs - tunnelKeys.changedAt);
-  const isDue =
-    ageMs >= UNSETTLED_MS_MAX ||
-    (ageMs >= ROTATION_MS && changingNodes(snapshot, tunnelKeys.generation).length === 0);
-  if (isDue) return { keys: { generation: tunnelKeys.generation + 1, changedAt: nowMs } };
-  return { againMs: ageMs < ROTATION_MS ? ROTATION_MS - ageMs : RETRY_MS };
+  if (Math.abs(nowMs - keys.changedAt) < ROTATION_MS) return false;
+  return !snapshot
+    .list("node")
+    .some((node) => isAwaited(node, nowMs) || isChanging(node, keys.generation));
 }
 
-/** Nodes that are reachable and do not yet use only this generation. */
-export function changingNodes(snapshot: Snapshot, generation: number): readonly Node[] {
-  return snapshot.list("node").filter(({ status, description }) => {
-    const { encryption } = description ?? {};
-    if (status.state !== "ready" || encryption === undefined) return false;
-    if (encryption.problem !== undefined) return false;
-    const { keys, sendsWith } = encryption;
-    return sendsWith !== generation || keys.some((key) => key.generation !== generation);
-  });
+/** Whether the node has no session, and its kernel may still use its keys. */
+function isAwaited(node: Node, nowMs: number): boolean {
+  const { kind } = nodeStateOf(node);
+  if (kind === "unreachable") return nowMs - Date.parse(node.updatedAt) < DOWN_MS_MAX;
+  return kind === "reconnecting" || kind === "daemon away";
 }
 
-/** A change that waits for a node is checked again after this. */
-const RETRY_MS = 60_000;
+/** Whether the node serves, and does not yet use only this generation. */
+function isChanging(node: Node, generation: number): boolean {
+  const { encryption } = node.description ?? {};
+  if (encryption === undefined || servesNothing(nodeStateOf(node))) return false;
+  const { keys, sendsWith, problem } = encryption;
+  if (problem !== undefined) return false;
+  return sendsWith !== generation || keys.some((key) => key.generation !== generation);
+}
+
+function refuseSecondChange(snapshot: Snapshot, generation: number): void {
+  const changing = snapshot.list("node").filter((node) => isChanging(node, generation));
+  if (changing.length === 0) return;
+  const names = (nodes: readonly Node[]) =>
+    shortList(nodes.map((node) => node.description?.hostname ?? node.id));
+  const away = changing.filter((node) => nodeStateOf(node).kind === "daemon away");
+  const fix = away.length === 0 ? "" : `. Start or unlock Weft on ${names(away)}`;
+  throw new ConflictError(`the keys are changing already, on ${names(changing)}${fix}`);
+}
 
 export interface KeyRotationComponents {
   readonly store: Store;
@@ -69,7 +78,7 @@ export class KeyRotation implements Startable {
       clock: components.clock,
       pass: () => this.#pass(),
       onError: (error) => components.log.error("encrypted networks get no new keys", { error }),
-      retryMs: RETRY_MS,
+      retryMs: CHECK_MS,
     });
   }
 
@@ -100,12 +109,7 @@ export class KeyRotation implements Startable {
       if (cluster === undefined || present === 0) {
         throw new ConflictError("no network is encrypted: there are no keys to change");
       }
-      const changing = changingNodes(tx, present).map(
-        (node) => node.description?.hostname ?? node.id,
-      );
-      if (changing.length > 0) {
-        throw new ConflictError(`the keys are changing already, on ${shortList(changing)}`);
-      }
+      refuseSecondChange(tx, present);
       const tunnelKeys = { generation: present + 1, changedAt: clock.now() };
       tx.put("cluster", { ...cluster, tunnelKeys });
       return tunnelKeys.generation;
@@ -116,16 +120,15 @@ export class KeyRotation implements Startable {
   async #pass(): Promise<void> {
     const { store, clock, log } = this.#components;
     this.#timer?.cancel();
-    const { keys, againMs } = nextKeys(store.view(), clock.now());
-    if (keys !== undefined) {
-      await store.update((tx) => {
-        const cluster = findCluster(tx);
-        if (cluster !== undefined) tx.put("cluster", { ...cluster, tunnelKeys: keys });
-      });
-      log.info("the nodes make new keys for encrypted networks", { generation: keys.generation });
-      this.#loop.markDirty();
-    } else if (againMs !== undefined) {
-      this.#timer = clock.timer("tunnel keys", againMs, () => this.#loop.markDirty());
-    }
+    if (!store.view().list("network").some(hasEncryption)) return;
+    this.#timer = clock.timer("tunnel keys", CHECK_MS, () => this.#loop.markDirty());
+    if (!isDue(store.view(), clock.now())) return;
+    const generation = (findCluster(store.view())?.tunnelKeys?.generation ?? 0) + 1;
+    const tunnelKeys = { generation, changedAt: clock.now() };
+    await store.update((tx) => {
+      const cluster = findCluster(tx);
+      if (cluster !== undefined) tx.put("cluster", { ...cluster, tunnelKeys });
+    });
+    log.info("the nodes make new keys for encrypted networks", { generation });
   }
 }
