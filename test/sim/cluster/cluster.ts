@@ -39,6 +39,8 @@ export interface Calm {
 export class Cluster {
   readonly world: World;
   readonly nodes: SimNode[] = [];
+  /** Whether the user runs `weft encryption on` right after `docker swarm init`. */
+  isEncrypted = false;
   /** Present while nothing but planned operations has happened since the cluster last converged. */
   calm: Calm | undefined;
   /** Hosts that have returned to a snapshot of an only manager. Such a store writes its later revisions anew. */

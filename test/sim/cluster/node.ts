@@ -14,6 +14,8 @@ import { fakeHostParts } from "../../../src/daemon/testing/fake-host.ts";
 import { WITHOUT_API } from "../../../src/daemon/testing/lone-parts.ts";
 import { FakeKeeper } from "../../../src/node/agent/testing/fakes.ts";
 import type { Datapath } from "../../../src/node/datapath/datapath.ts";
+import { EncryptedTunnels } from "../../../src/node/datapath/encryption/encrypted-tunnels.ts";
+import type { KeyKernel } from "../../../src/node/datapath/encryption/key-kernel.ts";
 import { LIFETIME_S } from "../../../src/node/keeper/address-on-link.ts";
 import { ProbeListener } from "../../../src/node/keeper/probe-listener.ts";
 import type { HttpProxy } from "../../../src/node/proxy/proxy.ts";
@@ -41,6 +43,8 @@ export class SimNode {
   readonly proxy = new FakeProxy();
   readonly engine: SimEngine;
   readonly kernel = new Kernel();
+  /** The keys outlive daemons, and are lost with the power. */
+  readonly wireGuard: KeyKernel;
   readonly lan: SimLAN;
   /** The process of Engine, keeper and CSI plugin. It outlives daemons. */
   services: SimProcess;
@@ -52,6 +56,7 @@ export class SimNode {
 
   constructor(host: Host) {
     this.host = host;
+    this.wireGuard = host.world.network.wireGuard.kernel(host.address);
     this.lan = new SimLAN(host, this.keeper);
     installEtcd(host);
     this.engine = new SimEngine(host, this.keeper);
@@ -138,6 +143,7 @@ export class SimNode {
     services.onExit(() => {
       this.engine.losePower();
       this.kernel.view = undefined;
+      void this.wireGuard.reset();
       this.proxy.view = undefined;
       this.keeper.held = [];
     });
@@ -166,6 +172,7 @@ export class SimNode {
   async #main(process: SimProcess): Promise<void> {
     const { clock, random, log } = process;
     const engineClient = new RemoteClient();
+    this.kernel.encryption = new EncryptedTunnels({ kernel: this.wireGuard, clock, log });
     const weft = new WeftNode(
       {
         ...fakeHostParts(),

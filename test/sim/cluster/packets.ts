@@ -55,7 +55,15 @@ export function hostWithTask(cluster: Cluster, from: SimNode, address: string): 
   if (arrival.kind === "program") return arrival.program.host;
   // A node's own address in the ingress network answers as well.
   const owner = cluster.nodes.find(({ kernel }) => kernel.view?.self.overlayAddress === address);
-  return from.kernel.view === undefined ? undefined : owner?.host;
+  return from.kernel.view && owner && haveTunnel(from, owner) ? owner.host : undefined;
+}
+
+/** Whether the keys of both kernels let a packet and its answer pass. An unencrypted tunnel needs none. */
+export function haveTunnel(one: SimNode, other: SimNode): boolean {
+  if (one === other || !(one.kernel.view?.encrypted || other.kernel.view?.encrypted)) return true;
+  const { wireGuard } = one.host.world.network;
+  const [here, there] = [one.host.address, other.host.address];
+  return wireGuard.delivers(here, there) && wireGuard.delivers(there, here);
 }
 
 function follow(
@@ -78,6 +86,8 @@ function follow(
   const next = cluster.nodes.find(({ host }) => host.address === peer?.underlayAddress);
   if (next?.kernel.view === undefined || !cluster.world.network.reaches(node.host, next.host))
     return { kind: "lost", why: `${node.name} sends the packet to ${next?.name}, which is away` };
+  if (!haveTunnel(node, next))
+    return { kind: "lost", why: `${node.name} and ${next.name} lack each other's keys` };
   const { from } = outcome.packet;
   const there = (host: string) => ({ ...outcome.packet, from: { ...from, host } });
   return follow(cluster, next, there, choose);

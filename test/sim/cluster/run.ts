@@ -4,6 +4,7 @@ import type { Random } from "../../../src/base/random.ts";
 import { type Check, Violation } from "./checks/check.ts";
 import { CHECKS } from "./checks/index.ts";
 import { Cluster } from "./cluster.ts";
+import { KeyPlan } from "./encryption.ts";
 import { FAULTS } from "./faults/index.ts";
 import { ROLE_OPERATIONS } from "./managers/operations.ts";
 import { MANAGER_ROUNDS } from "./managers/rounds.ts";
@@ -43,7 +44,9 @@ export interface Stage {
 }
 
 export function runSeed(init: SimulationInit): Promise<Outcome> {
-  return simulate({ ...init, hasFaultsInJoins: true }, async ({ cluster, random, converge }) => {
+  const keyPlan = new KeyPlan(init.seed);
+  const full = { ...init, hasFaultsInJoins: true, isEncrypted: keyPlan.isEncrypted };
+  return simulate(full, async ({ cluster, random, converge }) => {
     // A seed leaves out some operations and faults, so that the others come more often and meet each other.
     const some = <T>(all: readonly T[]) => all.filter(() => chance(random, 0.7));
     const isAllowed = (operation: Operation) =>
@@ -61,9 +64,10 @@ export function runSeed(init: SimulationInit): Promise<Outcome> {
         await round.prepare(cluster, fork(random));
         await converge();
       }
-      await round?.play(cluster, fork(random), repertoire);
+      await Promise.all([round?.play(cluster, fork(random), repertoire), keyPlan.inRound(cluster)]);
       await converge();
     }
+    await keyPlan.afterRounds(cluster, converge);
   });
 }
 
@@ -77,6 +81,7 @@ export interface SimulationInit {
   readonly hasFaultsInJoins?: boolean;
   /** They replace the usual checks, for a script that destroys data on purpose. */
   readonly checks?: typeof CHECKS;
+  readonly isEncrypted?: boolean | undefined;
   readonly onEntry?: ((entry: Entry) => void) | undefined;
 }
 
@@ -88,6 +93,7 @@ export async function simulate(
   const { seed, size, onEntry, hasFaultsInJoins = false } = init;
   const world = new World(seed);
   const cluster = new Cluster(world);
+  cluster.isEncrypted = init.isEncrypted === true;
   const random = fork(world.random);
   if (onEntry !== undefined) world.history.listeners.add(onEntry);
   const error = await world

@@ -5,9 +5,13 @@ import { failureText } from "./report.ts";
 import { type Stage, simulate } from "./run.ts";
 import type { Size } from "./setup.ts";
 
-export function scenario(name: string, size: Size, script: (stage: Stage) => Promise<void>): void {
+export function scenario(
+  name: string,
+  { isEncrypted, ...size }: Size & { readonly isEncrypted?: true },
+  script: (stage: Stage) => Promise<void>,
+): void {
   void test(name, async () => {
-    const outcome = await simulate({ seed: 1, size }, script);
+    const outcome = await simulate({ seed: 1, size, isEncrypted }, script);
     if (outcome.error !== undefined) assert.fail(failureText(outcome));
   });
 }

@@ -2,6 +2,7 @@
 import type { Random } from "../../../src/base/random.ts";
 import type { Cluster } from "./cluster.ts";
 import { STORAGE_DRIVER } from "./edges/storage.ts";
+import { encrypt } from "./encryption.ts";
 import { resetConnections } from "./faults/networks.ts";
 import type { SimNode } from "./node.ts";
 import { BOOT_MS, join, LISTEN_ADDR } from "./operations/nodes.ts";
@@ -38,6 +39,7 @@ export async function formCluster(
     ListenAddr: LISTEN_ADDR,
     AdvertiseAddr: first.host.address,
   });
+  if (cluster.isEncrypted) await encrypt(cluster, first);
   await cluster.ask(first, "POST", "/networks/create", { Name: NETWORK, Driver: "overlay" });
   for (const Name of VOLUMES) {
     const ClusterVolumeSpec = { AccessMode: { Scope: "single", Sharing: "none", MountVolume: {} } };

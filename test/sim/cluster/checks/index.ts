@@ -18,6 +18,7 @@ import { moves } from "./moves.ts";
 import { keptRows } from "./rows.ts";
 import { singleWriter } from "./single-writer.ts";
 import { oneRunForEachTime, startOrder } from "./timing.ts";
+import { tunnels } from "./tunnels.ts";
 import { uniqueness } from "./uniqueness.ts";
 
 export const CHECKS: readonly ((cluster: Cluster) => Check)[] = [
@@ -38,5 +39,6 @@ export const CHECKS: readonly ((cluster: Cluster) => Check)[] = [
   certificates,
   ...MANAGER_CHECKS,
   convergence,
+  tunnels,
   endlessWrites,
 ];

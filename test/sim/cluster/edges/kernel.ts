@@ -9,6 +9,7 @@ import {
   type KernelState,
 } from "../../../../src/node/datapath/desired/kernel-state.ts";
 import type { MeshView } from "../../../../src/node/datapath/desired/mesh-view.ts";
+import type { EncryptedTunnels } from "../../../../src/node/datapath/encryption/encrypted-tunnels.ts";
 import { plan } from "../../../../src/node/datapath/plan/kernel-plan.ts";
 import { makeFacts } from "../../../../src/node/datapath/testing/datapath-views.ts";
 import { runTransaction } from "../../../../src/node/datapath/testing/fake-nft.ts";
@@ -23,6 +24,8 @@ const APPLY_MS = { min: 1, max: 30 };
 export class Kernel implements MeshDatapath {
   /** The last applied view. Undefined after a boot, and outside of a cluster. */
   view: MeshView | undefined;
+  /** The part of the running daemon that applies the keys. */
+  encryption?: EncryptedTunnels;
   /** Changes take this many times as long, as on a busy host. */
   slowness = 1;
   #state = EMPTY_STATE;
@@ -38,6 +41,7 @@ export class Kernel implements MeshDatapath {
 
   async reset(): Promise<void> {
     this.view = undefined;
+    await this.encryption?.reset();
   }
 
   /** Computed when a packet needs it. Most views of a large cluster are replaced before that. */
@@ -65,6 +69,7 @@ export class Kernel implements MeshDatapath {
     trafficHistory: async () => undefined,
   };
   audit = async () => {};
+  hasEncryptedTunnel = async () => this.view?.encrypted === true;
   lostAddresses = async () => [];
   watchLinks = () => {};
 }

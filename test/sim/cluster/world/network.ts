@@ -1,5 +1,6 @@
 /** The network between the hosts, with its faults, and the table of bound ports and unix sockets. */
 import type { Random } from "../../../../src/base/random.ts";
+import { FakeKeyNetwork } from "../../../../src/node/datapath/encryption/testing/fake-key-kernel.ts";
 import { chance, duration } from "./chance.ts";
 import type { Host } from "./host.ts";
 import type { SimProcess } from "./process.ts";
@@ -24,6 +25,8 @@ const SEGMENTS_BEFORE_RESET_MAX = 30;
 export class Network {
   /** The share of new TCP connections between hosts that get a reset, as from a firewall whose table is full. */
   resetShare = 0;
+  /** The hosts' WireGuard devices. A handshake takes no time, and ignores the faults. */
+  readonly wireGuard = new FakeKeyNetwork(() => Date.now() / 1_000);
   readonly #world: World;
   readonly #random: Random;
   readonly #hosts = new Map<string, Host>();

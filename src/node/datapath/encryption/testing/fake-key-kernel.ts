@@ -6,6 +6,8 @@ import type {
 } from "../../../../kernel/wireguard/wireguard-messages.ts";
 import type { KeyKernel } from "../key-kernel.ts";
 
+const KEY_BYTES = 32;
+
 interface FakeDevice {
   readonly publicKey: string;
   readonly listenPort: number;
@@ -41,7 +43,10 @@ export class FakeKeyNetwork {
     const host: FakeHost = { devices: new Map(), routes: new Map() };
     this.#hosts.set(address, host);
     const changed = () => {
-      this.#shakeHands();
+      for (const other of this.#hosts.keys()) {
+        this.#shakeHands(address, other);
+        this.#shakeHands(other, address);
+      }
       this.#onChange();
     };
     return {
@@ -56,7 +61,7 @@ export class FakeKeyNetwork {
         return { devices: new Map(devices), routes: new Map(host.routes) };
       },
       addDevice: async (generation) => {
-        const publicKey = `${address}#${generation}#${++this.#made}`;
+        const publicKey = btoa(`${++this.#made}`.padStart(KEY_BYTES));
         const listenPort = 61_000 + generation;
         host.devices.set(generation, { publicKey, listenPort, peers: new Map() });
         changed();
@@ -92,17 +97,13 @@ export class FakeKeyNetwork {
     };
   }
 
-  #shakeHands(): void {
-    for (const [from, one] of this.#hosts) {
-      for (const [to, other] of this.#hosts) {
-        for (const [of, device] of one.devices) {
-          if (from === to || !isKnown(one, other, of, to) || !isKnown(other, one, of, from))
-            continue;
-          const publicKey = other.devices.get(of)?.publicKey ?? "";
-          const peer = device.peers.get(publicKey) ?? NEW_PEER;
-          device.peers.set(publicKey, { ...peer, handshakeAt: this.#nowS() });
-        }
-      }
+  #shakeHands(from: string, to: string): void {
+    const [one, other] = [this.#hosts.get(from), this.#hosts.get(to)];
+    for (const [of, device] of one?.devices ?? []) {
+      if (!isKnown(one, other, of, to) || !isKnown(other, one, of, from)) continue;
+      const publicKey = other?.devices.get(of)?.publicKey ?? "";
+      const peer = device.peers.get(publicKey) ?? NEW_PEER;
+      device.peers.set(publicKey, { ...peer, handshakeAt: this.#nowS() });
     }
   }
 }

@@ -1,0 +1,100 @@
+/** Encrypted tunnels while a daemon is away for days. */
+import assert from "node:assert/strict";
+import { findCluster } from "../../../../src/manager/store/queries/finders.ts";
+import { servedPorts } from "../checks/convergence.ts";
+import type { Cluster } from "../cluster.ts";
+import { lock, passDays, rotateKeys, stop } from "../encryption.ts";
+import { isolate } from "../faults/networks.ts";
+import type { SimNode } from "../node.ts";
+import { removeNode } from "../operations/nodes.ts";
+import { create } from "../operations/services.ts";
+import { webSpec } from "../operations/specs.ts";
+import { haveTunnel } from "../packets.ts";
+import { scenario } from "../scenario.ts";
+
+const THREE = { nodes: 3, managers: 1, isEncrypted: true } as const;
+type Three = [SimNode, SimNode, SimNode];
+
+const generationOf = ({ objects }: Cluster) =>
+  objects && findCluster(objects)?.tunnelKeys?.generation;
+
+scenario(
+  "encryption: a locked manager serves over a weekend, and the keys change after its unlock",
+  { ...THREE, managers: 3 },
+  async ({ cluster, random, converge }) => {
+    await create(cluster, random, webSpec(3));
+    await converge();
+    const tasks = new Set(cluster.programs);
+    cluster.calm = { entries: new Set(cluster.nodes), ports: servedPorts(cluster) };
+    const unlock = await lock(cluster, random, cluster.leader as SimNode);
+    await passDays(cluster, 2);
+    await unlock();
+    await passDays(cluster, 1);
+    assert.equal(generationOf(cluster), 2);
+    assert.equal(tasks.symmetricDifference(new Set(cluster.programs)).size, 0);
+  },
+);
+
+scenario(
+  "encryption: a stopped daemon keeps its tunnels through an outage, until its node is removed",
+  THREE,
+  async ({ cluster, random, converge }) => {
+    await create(cluster, random, webSpec(3));
+    await converge();
+    const [manager, worker, away] = cluster.nodes as Three;
+    await stop(away);
+    await passDays(cluster, 2);
+    const reconnect = isolate(cluster, away.host);
+    await cluster.world.sleep(90_000);
+    reconnect();
+    assert.ok(haveTunnel(away, manager) && haveTunnel(away, worker));
+    await removeNode(cluster, random, away.nodeID);
+    await cluster.world.sleep(1_000);
+    const { wireGuard } = cluster.world.network;
+    for (const { host } of [manager, worker])
+      assert.ok(!wireGuard.delivers(away.host.address, host.address), host.name);
+    await passDays(cluster, 1, [manager, worker]);
+    assert.equal(generationOf(cluster), 2);
+  },
+);
+
+scenario(
+  "encryption: a peer that boots beside a stopped daemon gets its tunnel when that daemon returns",
+  THREE,
+  async ({ cluster, random, converge }) => {
+    await create(cluster, random, webSpec(3));
+    await converge();
+    const [manager, worker, away] = cluster.nodes as Three;
+    const start = await stop(away);
+    await rotateKeys(cluster, random);
+    await passDays(cluster, 1);
+    await assert.rejects(rotateKeys(cluster, random), /Start or unlock Weft on n3/);
+    worker.powerOff();
+    worker.powerOn();
+    await cluster.world.sleep(30_000);
+    assert.ok(haveTunnel(manager, worker) && haveTunnel(manager, away));
+    assert.ok(!haveTunnel(worker, away));
+    await start();
+    await converge();
+  },
+);
+
+scenario(
+  "encryption: without a manager, the tunnel stays encrypted after a boot, and with the files of 0.6.0",
+  THREE,
+  async ({ cluster, converge }) => {
+    await converge();
+    const [manager, booted, upgraded] = cluster.nodes as Three;
+    for (const node of [manager, booted, upgraded]) await node.stopDaemon();
+    booted.powerOff();
+    booted.powerOn();
+    const path = "/run/weft/mesh.json";
+    const files = upgraded.host.disk.filesAt(path);
+    const stored = JSON.parse(String(files.readFile(path)));
+    delete stored.mesh.network.encrypted;
+    files.writeFile(path, JSON.stringify(stored));
+    upgraded.startDaemon();
+    await cluster.world.sleep(10_000);
+    for (const { kernel } of [booted, upgraded]) assert.equal(kernel.view?.encrypted, true);
+  },
+);
