@@ -25,8 +25,7 @@ export async function keepWriting(site: Site): Promise<never> {
 }
 
 function commit(site: Site, host: SiteHost, program: Program): void {
-  const hasMainRows = [...host.rows].some((row) => site.owed.has(row) && !row.isOfAddedReplica);
-  const row = { isOfAddedReplica: site.hasGrown && !hasMainRows };
+  const row = Symbol();
   host.rows.add(row);
   if (!site.abandoned.has(program)) site.owed.add(row);
   site.cluster.count("rows");
@@ -41,25 +40,15 @@ export async function judge(site: Site): Promise<void> {
   }
 }
 
-/** Resolves with the number of replicas that the user wants. */
-export async function noteReplicas(site: Site): Promise<number> {
-  const replicas = (await site.services()).map(({ Mode }) => Mode.Replicated?.Replicas ?? 0);
-  const wanted = Math.max(0, ...replicas);
-  const running = site.hosts.flatMap(({ databases }) => databases).length;
-  site.hasGrown = wanted > 1 || (site.hasGrown && running > 1);
-  if (wanted < 2) site.giveUp((row) => row.isOfAddedReplica);
-  return wanted;
-}
-
 async function breach(site: Site): Promise<string | undefined> {
-  const wanted = await noteReplicas(site);
+  const isWanted = (await site.services()).some(({ Mode }) => (Mode.Replicated?.Replicas ?? 0) > 0);
   const serving = await servingHosts(site);
   const { Services } = await site.ask<WhyAnswer>("GET", "/weft/why");
   const problems = Services.flatMap(({ Causes }) => Causes.map((it) => `${it.Problem}. ${it.Fix}`));
   const why = problems.join(" | ") || "no problem";
   // No client gets a wrong answer then, and the obstacle need not be the volume.
   if (serving.length === 0)
-    return wanted > 0 && problems.length === 0 ? "silent wait: no copy serves" : undefined;
+    return isWanted && problems.length === 0 ? "silent wait: no copy serves" : undefined;
   const named = new Set(
     problems
       .filter((text) => text.includes(VOLUME))

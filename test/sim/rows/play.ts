@@ -9,7 +9,7 @@ import { chance, fork, pick, pickByWeight } from "../cluster/world/chance.ts";
 import type { Action, Actions } from "./action.ts";
 import { COMMANDS, choosePolicy } from "./commands.ts";
 import { HOST_WORK } from "./host-work.ts";
-import { judge, keepWriting, noteReplicas } from "./judge.ts";
+import { judge, keepWriting } from "./judge.ts";
 import { MODES, POLICIES, type Setting, Site } from "./site.ts";
 
 const DRAWN_STEPS = 14;
@@ -71,7 +71,6 @@ async function take(site: Site, step: string): Promise<void> {
   if (action.isPossible?.(site, host) === false) return cluster.note(`${step} is impossible`);
   cluster.note(`STEP ${step}`);
   await attempt(cluster, async () => void (await action.run(site, host)));
-  await noteReplicas(site);
   await cluster.world.sleep(STEP_MS);
   await judge(site);
 }
@@ -98,17 +97,19 @@ function* drawSteps(site: Site, random: Random): Iterable<string> {
   );
   const hostsFor = ({ isPossible }: Action) =>
     site.hosts.filter((host) => isPossible?.(site, host) !== false);
-  // The first snapshot and the first backup may be older than the service.
+  // The first snapshot and the first backup may be older than the service. The drain keeps it off the manager.
   const saves = (["snapshot", "restore"] as const)
     .filter((topic) => topics.includes(topic))
     .map((topic): string => (topic === "restore" ? "backup" : topic));
-  yield* chance(random, 0.5) ? [...saves, "deploy"] : ["deploy", ...saves];
+  const deploy = chance(random, 0.7) ? ["drain:n1", "deploy", "activate:n1"] : ["deploy"];
+  yield* chance(random, 0.5) ? [...saves, ...deploy] : [...deploy, ...saves];
   for (let left = DRAWN_STEPS; left > 0; left--) {
     const possible = all.filter((it) => topics.includes(it.topic) && hostsFor(it).length > 0);
     const action = pickByWeight(random, possible) ?? assert.fail();
     const hosts = hostsFor(action);
-    // A host with rows comes twice as often.
-    const host = pick(random, [...hosts, ...hosts.filter(({ rows }) => rows.size > 0)]);
+    // The manager and the hosts with rows come twice as often.
+    const important = hosts.filter((host) => host === site.manager || host.rows.size > 0);
+    const host = pick(random, [...hosts, ...important]);
     yield action.isOnHost ? `${action.name}:${host?.name}` : action.name;
   }
 }
