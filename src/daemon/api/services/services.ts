@@ -24,6 +24,7 @@ import {
 import { publishLabelWarnings } from "../../../shared/cluster/ports/publish-labels.ts";
 import { emptyHeaderWarnings } from "../../../shared/cluster/routes/header-labels.ts";
 import { httpRoutesOf, publicPortOf } from "../../../shared/cluster/routes/http-labels.ts";
+import { replicaDataRemarks } from "../../../shared/cluster/volumes/replica-data.ts";
 import { twoWriterWarnings } from "../../../shared/cluster/volumes/two-writers.ts";
 import { engineNetwork, isPlaceholder } from "../engine/engine-networks.ts";
 import { leftBehindWarnings } from "../payloads/payload-users.ts";
@@ -103,7 +104,11 @@ export async function postService(call: ApiCall): Promise<Answer> {
       ...registryAuthOf(call),
     });
   });
-  const warnings = [...(warningsOf(given, nodes) ?? []), ...traefikWarnings(store.view(), id)];
+  const warnings = [
+    ...(warningsOf(given, nodes) ?? []),
+    ...replicaDataRemarks(store.view().get("service", id)?.spec ?? given),
+    ...traefikWarnings(store.view(), id),
+  ];
   return { status: 201, body: { ID: id, ...present({ Warnings: warnings }) } };
 }
 
@@ -122,10 +127,18 @@ export async function postServiceUpdate(call: ApiCall): Promise<Answer> {
   const update = { reference, version, now, registryAuthFrom, ...registryAuthOf(call) };
   const isDeploy = (await readRequest(call, editMark)).task?.runtime === undefined;
   const ofUpdate = await store.update((tx) => {
+    const before = findService(tx, reference).spec;
     if (rollback) rollBackService(tx, update);
     else updateService(tx, { ...update, spec, isDeploy, foundImage: attachedImage(call) });
     const service = findService(tx, reference);
-    return { service, warnings: [...leftBehindWarnings(tx, service), ...canaryWarnings(service)] };
+    return {
+      service,
+      warnings: [
+        ...leftBehindWarnings(tx, service),
+        ...canaryWarnings(service),
+        ...replicaDataRemarks(service.spec, before),
+      ],
+    };
   });
   const snapshot = store.view();
   const warnings = [

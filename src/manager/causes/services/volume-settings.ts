@@ -1,6 +1,7 @@
 /** Settings of a service that put the data of its volumes at risk, or have no effect. */
 import { isJob, isTaskStateAtLeast, type Service } from "../../../shared/cluster/objects.ts";
 import { riskText, STAY_ADVICE } from "../../../shared/cluster/volumes/local-volumes.ts";
+import { replicaDataRemarks } from "../../../shared/cluster/volumes/replica-data.ts";
 import { twoWriterWarnings } from "../../../shared/cluster/volumes/two-writers.ts";
 import { isAtRisk } from "../../local-volumes/volume-policy.ts";
 import { type Cause, cause } from "../cause.ts";
@@ -9,17 +10,18 @@ import { nodeName } from "../words.ts";
 
 export function volumeSettingCauses(subject: Subject): readonly Cause[] {
   return [
-    ...twoWriterCauses(subject.service),
+    ...unprintedWarnings(subject.service),
     ...otherOptionCauses(subject),
     ...imageVolumeRemarks(subject),
     ...riskRemarks(subject),
   ];
 }
 
-/** `docker stack deploy` prints a service's warnings only when it updates it. Until then this one is a remark. */
-function twoWriterCauses({ spec, previousSpec }: Service): readonly Cause[] {
+/** `docker stack deploy` prints a service's warnings only when it updates it. Until then they are remarks. */
+function unprintedWarnings({ spec, previousSpec }: Service): readonly Cause[] {
   if (previousSpec !== undefined) return [];
-  return twoWriterWarnings(spec).map(({ problem, fix }) =>
+  const ofReplicas = replicaDataRemarks(spec).map((problem) => ({ problem, fix: "" }));
+  return [...twoWriterWarnings(spec), ...ofReplicas].map(({ problem, fix }) =>
     cause({ kind: "volume", severity: "warning", harm: "none", problem, fix }),
   );
 }
