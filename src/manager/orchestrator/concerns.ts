@@ -12,6 +12,7 @@ import { sameValue } from "../../shared/cluster/same-value.ts";
 import { hasEnded, isPrepared } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { begunMove } from "../store/queries/rebalancing.ts";
 import type { Change, Snapshot } from "../store/store.ts";
+import { twinServicesOf } from "./placement/twins.ts";
 import { isStoppingWriter, mayAwaitWriter } from "./placement/volume-guard.ts";
 import { isRefused } from "./updates/missing-room.ts";
 
@@ -23,7 +24,11 @@ export function servicesConcernedBy(change: Change, snapshot: Snapshot): readonl
     case "task":
       return change.action === "update" && !changesPlan(change.object, change.old)
         ? []
-        : [change.object.serviceID, ...releasedBy(change, snapshot)];
+        : [
+            change.object.serviceID,
+            ...releasedBy(change, snapshot),
+            ...twinServicesOf(snapshot, change.object.spec).map(({ id }) => id),
+          ];
     case "node": {
       // From here on a refused task counts as hopeless, whichever service it belongs to.
       const before = change.action === "update" ? change.old : change.object;
@@ -37,6 +42,9 @@ export function servicesConcernedBy(change: Change, snapshot: Snapshot): readonl
     }
     case "cluster": {
       const clusters = change.action === "update" ? [change.old, change.object] : [];
+      // The policy decides whether a task waits for its twin.
+      if (clusters[0]?.volumePolicy !== clusters[1]?.volumePolicy)
+        return snapshot.list("service").map(({ id }) => id);
       const frozen = (change.object.volumeMoves ?? [])
         .filter(({ phase }) => phase === "stopping")
         .flatMap(({ from }) => snapshot.tasksOfNode(from.nodeID).map(({ serviceID }) => serviceID));

@@ -19,6 +19,7 @@ import { globalRules, slotsOnNodes } from "./placement/global.ts";
 import { withVolumes } from "./placement/lost-volumes.ts";
 import { atEarlierHomes, replicatedRules, slotsOfReplicas } from "./placement/replicated.ts";
 import { type Trials, trialStep } from "./placement/trial.ts";
+import { sharingStep } from "./placement/twins.ts";
 import { guardStep } from "./placement/volume-guard.ts";
 import {
   NEW_TASKS_MAX,
@@ -42,7 +43,7 @@ import { judgeUpdate } from "./updates/update-status.ts";
 export interface ServicePlan {
   /** Changed and new tasks. */
   readonly tasks: readonly Task[];
-  /** The service, if its update or its schedule has progressed. */
+  /** The service, if the plan has changed it. */
   readonly service?: Service;
   /** When to plan again without an event, by the monotonic clock. */
   readonly nextMs?: number;
@@ -86,10 +87,11 @@ export function* planSteps(snapshot: Snapshot, init: PlanServiceInit): InParts<S
     // A plan may cancel a task that it has just made.
     isStored(task) ? task !== snapshot.get("task", task.id) : isWanted(task),
   );
+  const planned = sharingStep(snapshot, plan.service);
   return {
     tasks: guardStep(context, snapshot, changed),
     ...defined({
-      service: plan.service === service ? undefined : plan.service,
+      service: planned === service ? undefined : planned,
       nextMs: deadlines.nextMs,
     }),
   };

@@ -48,11 +48,17 @@ export function isSameImage(one: string, other: string): boolean {
 }
 
 function fullNameOf(text: string): string {
+  return formatImageReference({ ...parseImageReference(text), name: repositoryOf(text) });
+}
+
+/** The full name without a tag or a digest, as `docker.io/library/nginx`. An image's ID stands for itself. */
+export function repositoryOf(text: string): string {
+  if (isImageID(text)) return text;
   const reference = parseImageReference(text);
   const [host, registry] = [hostOf(reference.name), registryOf(reference)];
   const path = host === undefined ? reference.name : reference.name.slice(host.length + 1);
   const library = registry === DOCKER_HUB && !path.includes("/") ? "library/" : "";
-  return formatImageReference({ ...reference, name: `${registry}/${library}${path}` });
+  return `${registry}/${library}${path}`;
 }
 
 /** The `tag` parameter of `POST /images/create`: the digest if there is one. */

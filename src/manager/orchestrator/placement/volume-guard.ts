@@ -13,6 +13,7 @@ import { followedVolumesOf, sourceOf } from "../../../shared/cluster/volumes/loc
 import type { Snapshot } from "../../store/store.ts";
 import type { ServiceContext } from "../service-context.ts";
 import { hasWaitedForStop } from "../slots/starts.ts";
+import { awaitsTwin } from "./twins.ts";
 
 /** A mount's data, and the node to which it belongs. */
 interface Storage {
@@ -43,7 +44,8 @@ export function guardStep(
     const writers = stoppingWritersBefore(snapshot, task);
     const mustWait =
       writers.some((writer) => !hasWaitedForWriter(context, task, writer.task)) ||
-      mayMeetOriginal(context, snapshot, task);
+      mayMeetOriginal(context, snapshot, task) ||
+      awaitsTwin(snapshot, task);
     return mustWait ? { ...task, desiredState: "ready" } : task;
   });
 }

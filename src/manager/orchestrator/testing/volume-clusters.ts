@@ -30,7 +30,8 @@ export function deploy(
   spec: Partial<ServiceSpec> = {},
   mounts: readonly Mount[] = [DATA],
 ) {
-  const task = { containerSpec: { image: "v1", mounts } };
+  // Without the variable, two of these services would be twins.
+  const task = { containerSpec: { image: "v1", env: [`NAME=${id}`], mounts } };
   return cluster.createService({ id, spec: { name: id, ...spec }, task });
 }
 

@@ -303,6 +303,8 @@ export interface Service extends ObjectMeta {
   readonly autoscaling?: Autoscaling;
   /** Written by the allocator. */
   readonly endpoint?: Endpoint;
+  /** The twins that have run beside it on a local volume, and need not wait for it. Written by the orchestrator. */
+  readonly sharesVolumeWith?: readonly ServiceID[];
   /** Why the orchestrator cannot plan the service. Absent while it can. */
   readonly problem?: string;
   /** By the ID of a pinned image of `spec` or `previousSpec`. Written by the dispatcher. */

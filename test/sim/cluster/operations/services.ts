@@ -120,7 +120,10 @@ export async function createService(cluster: Cluster, random: Random): Promise<v
 export async function createOfKind(cluster: Cluster, random: Random, kind: Kind): Promise<void> {
   cluster.count("names");
   const Name = `${kind}${cluster.counts.get("names")}`;
-  await create(cluster, random, { Name, ...KINDS[kind](random, cluster.nodes.length) });
+  const { TaskTemplate: task, ...spec } = KINDS[kind](random, cluster.nodes.length);
+  // Services of one kind share their volume. Without the variable they would be twins, and one would wait.
+  const ContainerSpec = { ...task.ContainerSpec, Env: [`NAME=${Name}`] };
+  await create(cluster, random, { Name, ...spec, TaskTemplate: { ...task, ContainerSpec } });
 }
 
 export async function create(cluster: Cluster, random: Random, spec: ServiceSpec): Promise<void> {

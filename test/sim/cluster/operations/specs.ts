@@ -17,6 +17,7 @@ export interface ServiceSpec {
   readonly TaskTemplate: {
     readonly ContainerSpec: {
       readonly Image: string;
+      readonly Env?: readonly string[];
       readonly Labels?: object;
       readonly Mounts?: readonly object[];
     };
