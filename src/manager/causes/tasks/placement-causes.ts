@@ -17,7 +17,7 @@ import { VolumeUses } from "../../scheduler/volume-uses.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { type Cause, cause } from "../cause.ts";
 import { command, update } from "../commands.ts";
-import { returnFix } from "../nodes/node-causes.ts";
+import { returnFix, returnOrRemovalFix } from "../nodes/node-causes.ts";
 import { isGlobal, isMeantForNoNode, nodeOf, type Subject } from "../subject.ts";
 import { namesOf, nodeName } from "../words.ts";
 import { closedCopyFix } from "./volume-causes.ts";
@@ -132,7 +132,7 @@ function explained(
   // Advice that opens another node would start the task without its data.
   const departed = dataNodes
     .filter((node) => nodeStateOf(node).kind === "left")
-    .map((node) => ({ fix: returnFix(node) }));
+    .map((node) => ({ fix: returnOrRemovalFix(node) }));
   const atData = refusals.filter(({ node }) => dataNodes.some(({ id }) => id === node.id));
   const nearest = nearestNode(atData.length + departed.length > 0 ? atData : refusals);
   // A partial copy shows where the user wants the task.
