@@ -18,7 +18,7 @@ export type ProgramAnswer = "answered" | "ignored" | "refused" | "unreached";
 export const PROBE_PORT = 1;
 /**
  * Weft's rules on the other host answer at this port, whatever its firewall does with packets for the host or a task.
- * Nodes of 0.5.0 have no such rules, so a probe asks at both ports.
+ * A firewall on the asking host may drop port 0 as invalid, so a probe asks at both ports.
  */
 export const MESH_PROBE_PORT = 0;
 export const PROBE_TIMEOUT_MS = 400;

@@ -13,7 +13,6 @@ import type { Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import { type EndpointProbe, tcpEndpointProbe } from "../../base/net/endpoint-probe.ts";
 import type { NodeIdentity } from "../../shared/certificates/identity.ts";
-import { KEEPER_PROBES } from "../../shared/cluster/nodes/node-features.ts";
 import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
 import { isTaskStateAtLeast, type Node, type Task } from "../../shared/cluster/objects.ts";
 import type { KernelQuestion } from "../../shared/mesh/kernel-mesh.ts";
@@ -123,8 +122,6 @@ export class Dispatcher implements Startable {
       endpoints: (nodeID) => runningEndpoints(store.view(), nodeID),
       goneTasks: components.goneTasks ?? (() => []),
       hostAddress: (nodeID) => store.view().get("node", nodeID as NodeID)?.ingressAddress,
-      hasKeeperProbes: (nodeID) =>
-        store.view().get("node", nodeID)?.description?.features?.includes(KEEPER_PROBES) === true,
       hasMesh: () =>
         managersIn(store.view()).some(
           ({ nodeId = "" }) => (sessions.get(nodeId)?.applied ?? 0) > 0,

@@ -36,7 +36,7 @@ function setUp(init: Partial<Pick<NodeLivenessComponents, "timing">> = {}) {
     clock,
     timing: init.timing ?? (() => TIMING),
     probe: {
-      askProgram: async () => "refused",
+      askProgram: async (address) => (world.answering.has(address) ? "answered" : "refused"),
       answers: async (address) => {
         world.probed.push(address);
         await world.answered;
@@ -47,7 +47,6 @@ function setUp(init: Partial<Pick<NodeLivenessComponents, "timing">> = {}) {
       world.endpoints.map((id) => ({ taskID: id as TaskID, address: world.addresses[id] ?? id })),
     goneTasks: () => world.gone,
     hostAddress: (nodeID) => `host of ${nodeID}`,
-    hasKeeperProbes: () => false,
     hasMesh: () => world.hasMesh,
     isWaitedFor: () => world.isWaitedFor,
     onAbsence: (_nodeID, absence) => {

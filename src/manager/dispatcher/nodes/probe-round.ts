@@ -25,17 +25,6 @@ export interface ProbeRoundComponents {
   readonly goneTasks: (nodeID: string) => readonly string[];
   /** The host's address in the ingress network. A node that is down has no endpoints, but its host may answer. */
   readonly hostAddress: (nodeID: string) => string | undefined;
-  /** Whether the node's version has a keeper that answers probes. */
-  readonly hasKeeperProbes: (nodeID: string) => boolean;
-}
-
-/** Whether a host that was away is back, and has not booted meanwhile. */
-export function isHostBack(
-  { probe, hasKeeperProbes }: ProbeRoundComponents,
-  nodeID: string,
-  address: string,
-): Promise<boolean> {
-  return hasKeeperProbes(nodeID) ? hasResumed(probe, address) : probe.answers(address);
 }
 
 /** Probes each address once. Addresses beyond the limit count as answering if any other does. Never rejects. */
@@ -47,7 +36,7 @@ export async function probeRound(
   const { probe, endpoints, goneTasks, hostAddress } = components;
   const ask = (address: string) =>
     wasAway && address === hostAddress(nodeID)
-      ? isHostBack(components, nodeID, address)
+      ? hasResumed(probe, address)
       : probe.answers(address);
   const all = endpoints(nodeID);
   // Several endpoints may share an address: the host answers for tasks without a published port.

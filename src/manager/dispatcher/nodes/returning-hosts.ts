@@ -3,7 +3,8 @@
  * of them may be back.
  */
 import { type Clock, delay } from "../../../base/clock.ts";
-import { isHostBack, type ProbeRoundComponents } from "./probe-round.ts";
+import { hasResumed } from "../../../base/net/endpoint-probe.ts";
+import type { ProbeRoundComponents } from "./probe-round.ts";
 
 /** A host that has not answered by then stays down. The kernel retries neighbour discovery once a second. */
 const RETURN_MS_MAX = 2_000;
@@ -42,12 +43,12 @@ export class ReturningHosts {
 
   /** Never rejects. */
   async #probe({ nodeID, isDown, onAnswer }: DownHost): Promise<void> {
-    const { hostAddress, clock } = this.#components;
+    const { hostAddress, clock, probe } = this.#components;
     const endsAt = clock.monotonic() + RETURN_MS_MAX;
     while (isDown() && clock.monotonic() < endsAt) {
       const address = hostAddress(nodeID);
       if (address === undefined) return;
-      if (await isHostBack(this.#components, nodeID, address)) {
+      if (await hasResumed(probe, address)) {
         if (isDown()) onAnswer();
         return;
       }
