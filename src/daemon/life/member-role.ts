@@ -145,7 +145,10 @@ export class MemberRole implements Startable {
       log,
       onReturned: (host, members, before) =>
         this.#session?.onReturned(host, members * RETURN_MS, before),
-      onMembership: init.onMembership,
+      onMembership: (member, change) => {
+        init.onMembership(member, change);
+        this.#diagnosis.suspect(member);
+      },
       listenHost: init.listenHost,
     });
     this.#search = new ManagerSearch({

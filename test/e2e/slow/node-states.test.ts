@@ -163,6 +163,13 @@ describe("a worker that is half dead", { skip: (await labUnavailable()) ?? false
       const { stdout } = await weft(n2, "doctor");
       assert.match(stdout, /the network loses packets: \d+ % of the pings/);
       assert.doesNotMatch(stdout, /is closed|MTU black hole/);
+      await n2.loss(50);
+      const whileAway = async () => /^(?=.*loses packets).*its state is.*$/s.exec(await why())?.[0];
+      const answer = await until(whileAway, {
+        what: "the loss to be measured while n2 has no session",
+      });
+      assert.match(answer, /^node n2\s+Warning: the network loses packets/);
+      assert.doesNotMatch(answer, /hangs|daemon|node rm/);
     } finally {
       await n2.loss(0);
     }

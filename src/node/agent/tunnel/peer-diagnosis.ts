@@ -55,6 +55,12 @@ export class PeerDiagnosis implements Startable {
     await this.#tunnel.stop();
   }
 
+  /** The gossip suspects a member, or has declared it dead. */
+  suspect(nodeID: string): void {
+    const peer = this.#components.gossip.mesh?.nodes.find((node) => node.nodeID === nodeID);
+    if (peer !== undefined) this.#tunnel.suspect(peer);
+  }
+
   problems(): readonly PeerProblem[] {
     const tunnel = [...this.#tunnel.peerProblems()].map(([peer, kind]) => ({ kind, peer }));
     return [...this.#components.gossip.problems(), ...tunnel];

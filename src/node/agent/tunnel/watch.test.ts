@@ -99,17 +99,34 @@ test("a peer that answers only small packets is behind an MTU black hole", async
   await watch.stop();
 });
 
-test("a loss is named while it lasts, also while its peer seems dead for a moment", async () => {
-  const { watch, pass, lossy, peers } = setUp();
+test("a loss is named while it lasts, also while its peer seems dead", async () => {
+  const { watch, pass, lossy, lost, peers } = setUp();
   lossy.set("10.255.0.2", 37.5);
   watch.start();
   await pass(60_000);
   assert.deepEqual([...watch.peerProblems()], [["n2", "loss"]]);
   peers.pop();
-  await pass(30_000);
+  await pass(120_000);
   assert.deepEqual([...watch.peerProblems()], [["n2", "loss"]]);
-  await pass(45_000);
+  lost.add("10.255.0.2");
+  await pass(5_000);
   assert.deepEqual([...watch.peerProblems()], []);
+  await watch.stop();
+});
+
+test("a suspected peer is tested at once: a loss is named, and a dead peer gets one test", async () => {
+  const { watch, pass, lossy, lost, peers, pings } = setUp();
+  watch.start();
+  await pass(5_000);
+  const [dead, faulty] = peers.splice(0) as [MeshNode, MeshNode];
+  lost.add(dead.overlayAddress);
+  watch.suspect(dead);
+  await pass(22_000);
+  assert.deepEqual([pings(), watch.peerProblems().size], [1, 0]);
+  lossy.set(faulty.overlayAddress, 75);
+  watch.suspect(faulty);
+  await pass(3_000);
+  assert.deepEqual([...watch.peerProblems()], [["n2", "loss"]]);
   await watch.stop();
 });
 

@@ -19,8 +19,6 @@ import { inboundPingByConntrack, type LastInboundPing } from "./last-inbound-pin
 const PEER_INTERVAL_MS = 10_000;
 /** The pause before a repeated test, and before the first test of a new peer. */
 const AGAIN_MS = 2_000;
-/** A lossy link often makes its node seem dead. So the finding outlasts the peer's absence by this time. */
-const LOSS_KEPT_MS = 60_000;
 
 /**
  * After a ping of a peer, its packets count as arriving for this long, because the peer may have many others to test.
@@ -56,10 +54,13 @@ interface Seen {
 
 export class TunnelWatch implements Startable {
   readonly #components: TunnelWatchComponents;
-  readonly #seen = new Map<string, Seen & { readonly testedAt: number }>();
+  readonly #seen = new Map<string, Seen>();
+  /** A lossy link makes its node seem dead. So these peers are tested even then, until a test finds no loss. */
+  readonly #suspects = new Map<string, MeshNode>();
   #last = "";
   #mtu: number | undefined;
   #mustReadMTU = true;
+  /** Undefined during a test. */
   #timer: Timer | undefined;
   #testing: Promise<void> = Promise.resolve();
   readonly #stopping = new AbortController();
@@ -79,6 +80,15 @@ export class TunnelWatch implements Startable {
     await this.#testing;
   }
 
+  /** The gossip suspects the peer. It is tested at once, so that a loss is named together with the node's absence. */
+  suspect(peer: MeshNode): void {
+    if (this.#suspects.has(peer.nodeID)) return;
+    this.#suspects.set(peer.nodeID, peer);
+    if (this.#timer === undefined || this.#stopping.signal.aborted) return;
+    this.#timer.cancel();
+    this.#arm(0);
+  }
+
   /** By node. */
   peerProblems(): ReadonlyMap<string, TunnelProblem> {
     const found = [...this.#seen].flatMap(([nodeID, seen]) =>
@@ -89,6 +99,7 @@ export class TunnelWatch implements Startable {
 
   #arm(delayMs: number): void {
     this.#timer = this.#components.clock.timer("tunnel-watch", delayMs, () => {
+      this.#timer = undefined;
       this.#testing = this.#testNextPeer()
         // Without ping there is no result. `weft doctor` reports the missing program.
         .catch(() => PEER_INTERVAL_MS)
@@ -100,35 +111,41 @@ export class TunnelWatch implements Startable {
 
   /** Tests one peer and resolves with the pause before the next test. */
   async #testNextPeer(): Promise<number> {
-    const { clock, peers, onChange, readMTU = tunnelMTU } = this.#components;
-    const all = peers();
-    const ids = new Set(all.map(({ nodeID }) => nodeID));
-    for (const [nodeID, { found, testedAt }] of this.#seen) {
-      const isKept = found === "loss" && clock.monotonic() - testedAt < LOSS_KEPT_MS;
-      if (!ids.has(nodeID) && !isKept) this.#seen.delete(nodeID);
+    const { peers, onChange, readMTU = tunnelMTU } = this.#components;
+    const present = new Map(peers().map((peer) => [peer.nodeID, peer]));
+    const tested = new Map([...this.#suspects, ...present]);
+    for (const nodeID of this.#seen.keys()) {
+      if (!tested.has(nodeID)) this.#seen.delete(nodeID);
     }
+    const all = [...tested.values()];
     const peer = this.#next(all);
     // The MTU follows the uplink's, so it is read again after a failure.
     if (this.#mustReadMTU) this.#mtu = await readMTU();
     const mtu = this.#mtu;
     if (peer === undefined || mtu === undefined) return PEER_INTERVAL_MS;
     const before = this.#seen.get(peer.nodeID);
-    const seen = await this.#judge(peer, mtu, before);
+    const seen = present.has(peer.nodeID)
+      ? await this.#judge(peer, mtu, before)
+      : await this.#judgeAbsent(peer, before);
     this.#stopping.signal.throwIfAborted();
     const { found } = seen;
-    this.#seen.set(peer.nodeID, { ...seen, testedAt: clock.monotonic() });
+    this.#seen.set(peer.nodeID, seen);
+    if (found === "loss") this.#suspects.set(peer.nodeID, peer);
+    else this.#suspects.delete(peer.nodeID);
     this.#last = peer.nodeID;
     this.#mustReadMTU = found !== undefined;
     if (seen.times <= 2 || before?.found !== found) onChange();
     const isWell = found === undefined && all.every(({ nodeID }) => this.#seen.has(nodeID));
-    return isWell && this.peerProblems().size === 0 ? PEER_INTERVAL_MS : AGAIN_MS;
+    return isWell && this.peerProblems().size + this.#suspects.size === 0
+      ? PEER_INTERVAL_MS
+      : AGAIN_MS;
   }
 
-  /** First a peer whose last answer is missing, then a new one, then the next in turn. */
+  /** First a peer that is newly suspected or whose last answer is missing, then a new one, then the next in turn. */
   #next(all: readonly MeshNode[]): MeshNode | undefined {
     const isDoubtful = ({ nodeID }: MeshNode) => {
       const seen = this.#seen.get(nodeID);
-      return seen?.found !== undefined && seen.times === 1;
+      return seen?.found === undefined ? this.#suspects.has(nodeID) : seen.times === 1;
     };
     const at = all.findIndex(({ nodeID }) => nodeID === this.#last);
     return (
@@ -158,6 +175,16 @@ export class TunnelWatch implements Startable {
     const inboundAt = isInbound ? now - agoMs : before.inboundAt;
     if (inboundAt === undefined || now - inboundAt > INBOUND_MS) return { found, times, since };
     return { found: "oneway", times, since, inboundAt };
+  }
+
+  /** A peer that answers no ping may be dead, so only a loss is a finding. */
+  async #judgeAbsent({ overlayAddress }: MeshNode, before: Seen | undefined): Promise<Seen> {
+    const { clock, run = runTool } = this.#components;
+    const lostPercent = await pingLoss(run, overlayAddress, { signal: this.#stopping.signal });
+    const found = lostPercent >= LOSSY_PERCENT && lostPercent < 100 ? "loss" : undefined;
+    if (before === undefined || before.found !== found)
+      return { found, times: 1, since: clock.monotonic() };
+    return { ...before, times: before.times + 1 };
   }
 
   async #ask(
