@@ -1,4 +1,4 @@
-/** Clients of a published port have addresses in the range of the task's overlay network. */
+/** Clients of a published port have addresses in the range of the task's overlay network, or of its VPN. */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { createLogger } from "../../src/base/logger.ts";
@@ -10,10 +10,15 @@ import { nftIn } from "../../src/kernel/nft/open-nft.ts";
 import { inNetworkNamespace } from "../../src/kernel/system/netns.ts";
 import { until } from "../../src/lab/until.ts";
 import { taskRequests } from "../../src/node/agent/tasks/task-requests.ts";
-import { TASK_AUDIT_MS } from "../../src/node/datapath/audit/task-audit.ts";
+import {
+  REROUTING_AUDIT_MS,
+  TASK_AUDIT_MS,
+  TaskAudit,
+} from "../../src/node/datapath/audit/task-audit.ts";
 import { removeFrom } from "../../src/node/datapath/offload/attached-programs.ts";
 import { sandboxRules } from "../../src/node/datapath/overlay/sandbox-rules.ts";
 import { followRequests } from "../../src/node/datapath/requests/task-programs.ts";
+import { routeAnswers } from "../../src/node/datapath/tasks/task-answers.ts";
 import { leaveUntracked } from "../../src/node/datapath/tasks/task-conntrack.ts";
 import { noFastPath } from "../support/kernel-release.ts";
 import { inNamespace, Lab, type Place, whyNot } from "./datapath/lab.ts";
@@ -31,12 +36,38 @@ const PORT = 80;
 const PORTS = (["tcp", "udp"] as const).map((protocol) => ({ protocol, targetPort: PORT }));
 const SIDECAR_FIREWALL = `table inet sidecar { chain input { type filter hook input priority 0; policy drop;
   ct state established,related accept; meta l4proto ipv6-icmp accept; th dport ${PORT} accept; }; }`;
+const ANSWERING = {
+  addresses: MESH,
+  hasUDP: true,
+  gateways: { [WIRED[0]]: ROUTER[0], [WIRED[1]]: ROUTER[1] },
+};
+const IN_VPN = ["10.8.0.2", "fd00:8::2"] as const;
+const VPN_SERVER = ["10.8.0.1", "fd00:8::1"] as const;
+/** A host that the task reaches both through its VPN and outside it. */
+const DISTANT = ["198.51.100.7", "2001:db8::7"] as const;
+/** The commands of each program for `ip`. LOW and HIGH are the halves of all addresses. */
+const VPNS = {
+  OpenVPN: ["route add LOW via SERVER", "route add HIGH via SERVER"],
+  "wg-quick": [
+    "route add default via SERVER table 51820",
+    "rule add not fwmark 51820 table 51820",
+    "rule add table main suppress_prefixlength 0",
+  ],
+  "Tailscale's exit node": [
+    "route add default via SERVER table 52",
+    "rule add priority 5210 fwmark 0x80000/0xff0000 table main",
+    "rule add priority 5250 fwmark 0x80000/0xff0000 unreachable",
+    "rule add priority 5270 table 52",
+  ],
+};
+const KILL_SWITCH = `table inet kill_switch { chain output { type filter hook output priority 0; policy drop;
+  ct state established,related accept; meta l4proto ipv6-icmp accept; oifname { "vpn0", "eth0" } accept; }; }`;
 
 describe("a task in an overlay network, with a user namespace", { skip: whyNot() }, () => {
   const problems: string[] = [];
   const clock = new FakeClock();
   const log = createLogger({ level: "warn", write: (line) => void problems.push(line) });
-  const requests = taskRequests({ clock, log });
+  const audit = new TaskAudit({ clock, log });
   let lab: Lab;
   let task: Place;
   let outside: Place;
@@ -77,8 +108,10 @@ describe("a task in an overlay network, with a user namespace", { skip: whyNot()
     await peer.call({ call: "serve", name: "peer", port: PORT });
     // The second call is that of a daemon after a restart.
     for (let daemon = 1; daemon <= 2; daemon++) {
-      const gateways = { [WIRED[0]]: ROUTER[0], [WIRED[1]]: ROUTER[1] };
-      await requests.routeAnswers(task.pid, { addresses: MESH, hasUDP: true, gateways });
+      audit.add(
+        `/proc/${task.pid}/ns/net`,
+        await routeAnswers(pathOf(task), { ...ANSWERING, mayReroute: false }),
+      );
     }
   });
   after(async () => await lab[Symbol.asyncDispose]());
@@ -179,9 +212,97 @@ describe("a task in an overlay network, with a user namespace", { skip: whyNot()
     await assertClients();
   });
 
+  describe("with NET_ADMIN and a VPN", () => {
+    const routing = () =>
+      inNamespace(task.namespace, ["sh", "-ec", "ip rule; ip -6 rule; ip -4 route show table all"]);
+    let server: Place;
+
+    before(async () => {
+      server = await lab.place("server");
+      await connect(
+        "vpn0",
+        server,
+        [`${IN_VPN[0]}/24`, `${IN_VPN[1]}/64`],
+        [`${VPN_SERVER[0]}/24`, `${VPN_SERVER[1]}/64`, ...DISTANT],
+      );
+      for (const family of [0, 1] as const)
+        await ip(server, `route add ${MESH[family]} via ${IN_VPN[family]} src ${DISTANT[family]}`);
+      await server.call({ call: "serve", name: "vpn", port: PORT });
+      await leaveUntracked(pathOf(task), { addresses: MESH, ports: [] });
+      await ip(task, "rule flush table 77");
+    });
+
+    for (const [name, commands] of Object.entries(VPNS)) {
+      it(`answers its clients beside ${name}, and sends nothing else outside it`, async () => {
+        const runAudit = await startDaemon();
+        await using _ = await startVPN(commands);
+        await runAudit();
+        await assertClients();
+        await assertInVPN();
+        const before = await routing();
+        await startDaemon();
+        assert.equal(await routing(), before);
+        assert.deepEqual(problems, []);
+      });
+    }
+
+    it("loses the routes by which an earlier daemon has let bound sockets bypass the VPN", async () => {
+      await using _ = await startVPN(VPNS.OpenVPN);
+      await ip(
+        task,
+        "route add 128.0.0.0/1 via 169.254.1.1 table 9338",
+        `rule add priority 32765 from ${MESH[0]} table 9338`,
+      );
+      await startDaemon();
+      await assertInVPN();
+      assert.doesNotMatch(await routing(), /9338/);
+    });
+
+    it("answers its clients behind a kill switch", async () => {
+      await using _ = await startVPN(VPNS.OpenVPN);
+      await startDaemon();
+      await inNamespace(task.namespace, ["nft", KILL_SWITCH]);
+      await assertClients();
+    });
+
+    /** Resolves with a function that runs the daemon's next audit. */
+    async function startDaemon(): Promise<() => Promise<unknown>> {
+      const time = new FakeClock();
+      await taskRequests({ clock: time, log }).routeAnswers(task.pid, ANSWERING);
+      return () => {
+        time.advance(REROUTING_AUDIT_MS);
+        return until(() => time.pending().length > 0, { what: "the audit" });
+      };
+    }
+
+    async function startVPN(commands: readonly string[]): Promise<AsyncDisposable> {
+      const lines = [
+        { option: "-4", LOW: "0.0.0.0/1", HIGH: "128.0.0.0/1", SERVER: VPN_SERVER[0] },
+        { option: "-6", LOW: "::/1", HIGH: "8000::/1", SERVER: VPN_SERVER[1] },
+      ].flatMap((words: Readonly<Record<string, string>>) =>
+        commands.map((line) => `ip option ${line}`.replace(/\w+/g, (word) => words[word] ?? word)),
+      );
+      const run = async (script: string) =>
+        void (await inNamespace(task.namespace, ["sh", "-ec", script]));
+      await run(lines.join("\n"));
+      return { [Symbol.asyncDispose]: () => run(lines.join("\n").replaceAll(" add ", " delete ")) };
+    }
+
+    async function assertInVPN(): Promise<void> {
+      for (const family of [0, 1] as const) {
+        const [address, source] = [DISTANT[family], MESH[family]];
+        const tcp = { protocol: "tcp", port: PORT } as const;
+        assert.equal(await task.ask({ ...tcp, address }), `vpn ${IN_VPN[family]}`);
+        for (const { protocol } of PORTS)
+          assert.equal(await task.ask({ protocol, port: PORT, address, source }), `vpn ${source}`);
+        assert.equal(await server.ask({ ...tcp, address: source }), `task ${address}`);
+      }
+    }
+  });
+
   async function assertClients(): Promise<void> {
     for (const family of [0, 1] as const) {
-      for (const client of [PEER[family], VIP[family]]) {
+      for (const client of [PEER[family], VIP[family], DISTANT[family]]) {
         const address = MESH[family];
         const own = `addr replace ${client} dev eth0${family === 1 ? " nodad" : ""}`;
         await ip(outside, own, `route replace ${address} dev eth0 src ${client}`);

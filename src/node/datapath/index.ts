@@ -2,7 +2,7 @@
  * What other modules may import of the datapath. It loads all of it, so the keeper and short commands take what they need
  * from src/kernel and src/shared.
  */
-export { TaskAudit, type TaskAuditComponents } from "./audit/task-audit.ts";
+export { REROUTING_AUDIT_MS, TaskAudit, type TaskAuditComponents } from "./audit/task-audit.ts";
 export type { FlowTotals } from "./conntrack/flow-ledger.ts";
 export type { Datapath } from "./datapath.ts";
 export { encryptionOverhead, keyNamespacePath } from "./desired/encrypted-underlay.ts";
@@ -45,8 +45,9 @@ export type { Repair } from "./plan/drifts.ts";
 export type { ConnectionState } from "./requests/connection-state.ts";
 export { type Connection, connectionsOf } from "./requests/connections.ts";
 export { closeAfterAnswers, followRequests } from "./requests/task-programs.ts";
-export { type AnsweringTask, routeAnswers } from "./tasks/task-answers.ts";
-export { leaveUntracked, mayTranslate, type PublishingTask } from "./tasks/task-conntrack.ts";
+export type { AnsweringTask } from "./tasks/answer-sides.ts";
+export { routeAnswers } from "./tasks/task-answers.ts";
+export { hasNetAdmin, leaveUntracked, type PublishingTask } from "./tasks/task-conntrack.ts";
 export { kernelTraffic } from "./trace/inspect.ts";
 export type { KernelQueries } from "./trace/kernel-queries.ts";
 export type { EndpointTraffic, PortTraffic } from "./trace/port-traffic.ts";

@@ -10,9 +10,10 @@ import {
   closeAfterAnswers,
   connectionsOf,
   followRequests,
+  hasNetAdmin,
   leaveUntracked,
-  mayTranslate,
   type PublishingTask,
+  REROUTING_AUDIT_MS,
   type Repair,
   routeAnswers,
   TaskAudit,
@@ -29,8 +30,8 @@ export interface TaskRequests {
    * tracks no connections to published ports.
    */
   observe(pid: number, task: PublishingTask): Promise<void>;
-  /** Makes a task with other networks answer each client by the link of its request. */
-  routeAnswers(pid: number, task: AnsweringTask): Promise<void>;
+  /** Makes a task answer each client by the link of its request. */
+  routeAnswers(pid: number, task: Omit<AnsweringTask, "mayReroute">): Promise<void>;
   /** Makes the clients of a stopping task close their HTTP/1 connections after the next response. */
   closeAfterAnswers(pid: number): Promise<void>;
   /** The task's established TCP connections. Empty if the kernel does not list them. */
@@ -58,6 +59,7 @@ export function endsOf(key: ConnectionKey): {
 export function taskRequests(components: TaskAuditComponents): TaskRequests {
   const { log } = components;
   const audit = new TaskAudit(components);
+  const reroutingAudit = new TaskAudit(components, REROUTING_AUDIT_MS);
   let isNoted = false;
   const note = (error: unknown) => {
     // ENOENT: the process has ended.
@@ -91,17 +93,19 @@ export function taskRequests(components: TaskAuditComponents): TaskRequests {
       await attach(pid, followRequests);
       if (task.addresses.length === 0) return;
       await attach(pid, async (namespace) =>
-        (await mayTranslate(pid)) ? undefined : await leaveUntracked(namespace, task),
+        (await hasNetAdmin(pid)) ? undefined : await leaveUntracked(namespace, task),
       );
     },
     routeAnswers: async (pid, task) => {
       const namespace = namespaceOf(pid);
       try {
-        audit.add(namespace, await routeAnswers(namespace, task));
+        const mayReroute = await hasNetAdmin(pid);
+        const repair = await routeAnswers(namespace, { ...task, mayReroute });
+        (mayReroute ? reroutingAudit : audit).add(namespace, repair);
       } catch (error) {
         // The process may have ended.
         if (!existsSync(namespace)) return;
-        log.warn("a task cannot answer clients in the range of its networks", { error });
+        log.warn("a task has no routes for its answers, so some clients may get none", { error });
       }
     },
     closeAfterAnswers: (pid) => attach(pid, closeAfterAnswers),

@@ -11,7 +11,7 @@ import { targetsIn } from "../../../shared/cluster/routes/route-targets.ts";
 import { type IdleRule, idleRuleOf } from "../../../shared/cluster/tasks/stop-times.ts";
 import type { FactReader } from "../facts.ts";
 import { isAnswered } from "./connection-use.ts";
-import { isOnOverlay, taskAddress, taskAddress6 } from "./container-config.ts";
+import { taskAddress, taskAddress6 } from "./container-config.ts";
 import { stepLimit, streamLimitOf } from "./drain-limit.ts";
 import {
   continuesSince,
@@ -111,8 +111,7 @@ export class TrafficWatch {
     // UDP answers to the clients of a macvlan start with the mesh's address, and need conntrack to get the right one.
     const hasLocalNetworks = (task.localNetworks ?? []).length > 0;
     await this.#requests.observe(pid, { addresses, ports: hasLocalNetworks ? [] : ports });
-    const hasOtherNetworks = isOnOverlay(task) || hasLocalNetworks;
-    if (addresses.length === 0 || !hasOtherNetworks) return;
+    if (addresses.length === 0) return;
     const hasUDP = ports.some(({ protocol }) => protocol === "udp");
     await this.#requests.routeAnswers(pid, { addresses, hasUDP, gateways });
   }

@@ -9,6 +9,8 @@ import { DriftLog } from "./drift-log.ts";
 
 /** The pause between two audits of all tasks. */
 export const TASK_AUDIT_MS = 30_000;
+/** The same for the routing of tasks with NET_ADMIN. Their clients wait this long after a VPN has added routing rules. */
+export const REROUTING_AUDIT_MS = 2_000;
 
 export interface TaskAuditComponents {
   readonly clock: Clock;
@@ -31,9 +33,11 @@ export class TaskAudit {
   readonly #components: TaskAuditComponents;
   readonly #driftLog: DriftLog;
   readonly #prepared = new Set<Prepared>();
+  readonly #pauseMs: number;
   #timer: Timer | undefined;
 
-  constructor(components: TaskAuditComponents) {
+  constructor(components: TaskAuditComponents, pauseMs: number = TASK_AUDIT_MS) {
+    this.#pauseMs = pauseMs;
     this.#components = components;
     this.#driftLog = new DriftLog(components);
   }
@@ -48,7 +52,7 @@ export class TaskAudit {
 
   #plan(): void {
     if (this.#timer !== undefined || this.#prepared.size === 0) return;
-    this.#timer = this.#components.clock.timer("tasks' namespaces", TASK_AUDIT_MS, () => {
+    this.#timer = this.#components.clock.timer("tasks' namespaces", this.#pauseMs, () => {
       void this.#auditAll();
     });
   }

@@ -26,7 +26,7 @@ import {
 } from "../desired/rules/balance.ts";
 import { LOG_UNANSWERED } from "../desired/rules/chain-parts.ts";
 import { PRIORITY } from "../desired/rules/priorities.ts";
-import { ANSWER_MARK } from "../tasks/task-answers.ts";
+import { ANSWER_MARK } from "../tasks/answer-marks.ts";
 import { addNote, NOTE_CHAINS, NOTE_FORWARDING, NOTE_SETS } from "./flow-notes.ts";
 import { DROP_WAITING, TO_SINK, zoneRules } from "./unserved-datagrams.ts";
 import type { VirtualIP } from "./virtual-ips.ts";
@@ -247,8 +247,10 @@ function setsOf(
   const verdicts = virtualIPs
     .filter(({ live }) => live.length > 0)
     .map((one) => [one.address, `goto ${chainOf(family, chooserOf(one))}`] as const);
-  const endpoints = virtualIPs.flatMap(({ address, live, chosen = live }) =>
-    chosen.map((endpoint, index) => [`${address} . ${choiceOf(index)}`, endpoint] as const),
+  const endpoints = virtualIPs.flatMap(({ address, live, chosen = live, spare = [] }) =>
+    chosen
+      .concat(spare)
+      .map((endpoint, index) => [`${address} . ${choiceOf(index)}`, endpoint] as const),
   );
   const known = virtualIPs.map(({ address }) => address);
   const awaited = virtualIPs.filter((one) => one.awaited).map(({ address }) => address);
@@ -271,7 +273,8 @@ function setsOf(
 
 function balanceOf(family: Family): Balance {
   const key = `${family} daddr`;
-  return { family, key, map: `choices${suffixOf(family)}`, hasPorts: false };
+  const afterRefusal = `${family} saddr . tcp sport @refusals${suffixOf(family)}`;
+  return { family, key, map: `choices${suffixOf(family)}`, hasPorts: false, afterRefusal };
 }
 
 function chooserOf({ live, chosen = live, canaryPercent }: VirtualIP): Chooser {

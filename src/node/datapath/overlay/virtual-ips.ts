@@ -22,6 +22,8 @@ export interface VirtualIP {
   /** For a service with `balance`: the live endpoints that get new connections. A canary is the last one. */
   readonly chosen?: readonly string[];
   readonly canaryPercent?: number;
+  /** A distant endpoint, for the connections that the only near one refuses. */
+  readonly spare?: string;
   /** For a sticky service: the endpoint of each local container, by the file of its namespace. */
   readonly chosenBy?: ReadonlyMap<string, string>;
 }
@@ -67,10 +69,12 @@ function choiceFields(
   choice: TaskChoice,
   virtualIP: string,
   links: OverlayOnHost["links"],
-): Pick<VirtualIP, "chosen" | "canaryPercent" | "chosenBy"> {
+): Pick<VirtualIP, "chosen" | "spare" | "canaryPercent" | "chosenBy"> {
   const { used, canary, sticky } = choice;
   const chosen = targetsOf([...used, ...(canary ? [canary.endpoint] : [])], "live", virtualIP);
-  if (sticky === undefined) return { chosen, ...defined({ canaryPercent: canary?.percent }) };
+  const [spare] = targetsOf(choice.spare, "live", virtualIP);
+  if (sticky === undefined)
+    return { chosen, ...defined({ spare, canaryPercent: canary?.percent }) };
   const chosenBy = new Map<string, string>();
   for (const { sandbox, address } of links) {
     // The container's IPv4 address decides for both families.

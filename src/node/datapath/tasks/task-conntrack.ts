@@ -44,8 +44,8 @@ function tableFor(address: string, ports: PublishingTask["ports"]): [name: strin
   return [`${family} ${TABLE}`, { sets: new Map(), chains }];
 }
 
-/** Whether programs of this process' container may translate addresses themselves, which needs conntrack. */
-export async function mayTranslate(pid: number): Promise<boolean> {
+/** Whether programs of this process' container may change routes and translate addresses. Both need conntrack. */
+export async function hasNetAdmin(pid: number): Promise<boolean> {
   const status = await readFile(`/proc/${pid}/status`, "latin1");
   const [, bounding = "0"] = /^CapBnd:\s*([0-9a-f]+)$/m.exec(status) ?? [];
   return ((BigInt(`0x${bounding}`) >> CAP_NET_ADMIN) & 1n) === 1n;
