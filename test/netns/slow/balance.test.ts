@@ -105,6 +105,16 @@ describe("a balanced published port", { skip: whyNot() }, () => {
     }
   });
 
+  it("uses a distant task while the node's own one refuses", async () => {
+    mesh.publish(PORT, ["a1", "b2"]);
+    mesh.balance(PORT, { prefer: "node" });
+    await mesh.apply();
+    await using _ = await refusing(mesh.place("b2"));
+    await eachKind(lab.host("h2").address, async (ask) => {
+      assert.match(await client.ask(ask), ask.protocol === "tcp" ? /^a1 / : /^b2 /);
+    });
+  });
+
   it("uses the tasks of a node's zone, and keeps the connections to others", async () => {
     mesh.publish(PORT, ["b2"]);
     await mesh.apply();
@@ -210,6 +220,15 @@ describe("a balanced virtual IP", { skip: whyNot() }, () => {
     VIRTUAL_IPS.map((address): Ask => ({ protocol, address, port: 80 })),
   );
 
+  it("uses a distant task while the node's own one refuses", async () => {
+    overlays.serve(VNI, VIRTUAL_IPS, "a1", "b2");
+    overlays.balance({ prefer: "node" });
+    await overlays.apply();
+    await using _ = await refusing(overlays.place("a1"));
+    for (const ask of KINDS)
+      assert.match(await overlays.place("p1").ask(ask), ask.protocol === "tcp" ? /^b2 / : /^a1 /);
+  });
+
   it("uses the tasks of the container's node, and keeps the connections to others", async () => {
     const place = overlays.place("p1");
     overlays.serve(VNI, VIRTUAL_IPS, "b2");
@@ -240,3 +259,11 @@ describe("a balanced virtual IP", { skip: whyNot() }, () => {
     assert.ok(new Set(CONTAINERS.map((name) => taskOf(addressOf(name), SERVERS))).size > 1);
   });
 });
+
+/** The task refuses TCP connections until the result is disposed. */
+async function refusing({ namespace }: Place): Promise<AsyncDisposable> {
+  const nft = async (command: string) => void (await inNamespace(namespace, ["nft", command]));
+  await nft(`table inet fault { chain input {
+    type filter hook input priority 0; tcp dport 80 reject with tcp reset; }; }`);
+  return { [Symbol.asyncDispose]: () => nft("delete table inet fault") };
+}

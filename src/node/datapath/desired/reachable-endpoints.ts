@@ -132,7 +132,7 @@ function isCanary({ canary }: MeshEndpoint): boolean {
   return canary === true;
 }
 
-/** Spare endpoints have a number that no rule chooses. They stay in the kernel's maps, so their UDP flows are kept. */
+/** Spare endpoints stay in the kernel's maps, for their UDP flows and for refused connections. */
 function inOrder({ used, canary, spare }: TaskChoice): readonly MeshEndpoint[] {
   return [...used, ...(canary === undefined ? [] : [canary.endpoint]), ...spare];
 }

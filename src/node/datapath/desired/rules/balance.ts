@@ -19,7 +19,7 @@ export interface Balance {
   readonly hasPorts: boolean;
   /** The packet's property that selects the endpoint, as `ip saddr . tcp sport`. Random when absent. */
   readonly by?: string;
-  /** Matches a connection that the endpoint of `by` has just refused. It then gets the next one. */
+  /** Matches a connection that an endpoint has just refused. */
   readonly afterRefusal?: string;
 }
 
@@ -73,16 +73,22 @@ export function oneOf(balance: Balance, chooser: Chooser, next: string): string[
   return [...secondChoice(balance, chooser, next), ...firstChoice(balance, chooser, next)];
 }
 
-/** The first endpoint follows the last one. The canary gets no such connection, because it may have refused it. */
+/**
+ * A refused connection gets the next endpoint, and the first one follows the last one. The canary gets no such connection,
+ * because it may have refused it. An only endpoint is followed by a spare one, if the map has any.
+ */
 function secondChoice(
   { by, afterRefusal }: Balance,
   { count, canaryPercent }: Chooser,
   next: string,
 ): string[] {
-  if (afterRefusal === undefined || (count === 1 && canaryPercent === undefined)) return [];
+  if (afterRefusal === undefined) return [];
+  const spare = choiceOf(canaryPercent === undefined ? 1 : 2);
+  if (count === 1) return [`${afterRefusal} meta priority set ${spare} goto ${next}`];
+  if (by === undefined) return [];
   const hash = `jhash ${by} mod ${count} seed ${SEED}`;
   const following = `${hash} <= ${count - 2} meta priority set ${hash} offset ${FIRST_CHOICE + 1}`;
-  return [...(count > 1 ? [following] : []), `meta priority set ${choiceOf(0)}`].map(
+  return [following, `meta priority set ${choiceOf(0)}`].map(
     (choice) => `${afterRefusal} ${choice} goto ${next}`,
   );
 }
@@ -99,7 +105,7 @@ function firstChoice({ by }: Balance, { count, canaryPercent }: Chooser, next: s
 
 /**
  * Forwards the connection to the chosen endpoint. The last rule always finds the first endpoint. It is for packets
- * that are in the chain while their service shrinks.
+ * that are in the chain while their service shrinks, or that find no spare endpoint.
  */
 export function toChosen({ family, key, map, hasPorts }: Balance): string[] {
   const forward = `dnat ${family}${hasPorts ? " addr . port" : ""} to ${key} . meta priority map @${map}`;
