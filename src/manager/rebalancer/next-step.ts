@@ -8,16 +8,24 @@ import {
   type MoveResult,
   type MovingTasks,
   type Rebalancing,
+  type Service,
   type Task,
 } from "../../shared/cluster/objects.ts";
 import { isTaskDirty } from "../../shared/cluster/tasks/task-dirty.ts";
-import { isServing, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import {
+  isHealthy,
+  isPrepared,
+  isServing,
+  isWanted,
+} from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { failureOf } from "../causes/tasks/task-failure.ts";
 import { nodeName } from "../causes/words.ts";
 import { PULL_MS_MAX } from "../orchestrator/placement/drain-handover.ts";
-import { isOnTrial } from "../orchestrator/slots/slots.ts";
+import { movesStopFirst } from "../orchestrator/placement/trial.ts";
+import { hasFailed } from "../orchestrator/slots/restart-counts.ts";
 import { blocksSuccessor } from "../orchestrator/slots/starts.ts";
 import { isRefusalFinal } from "../orchestrator/updates/missing-room.ts";
+import { monitorMsOf } from "../orchestrator/updates/proof.ts";
 import { unavailability } from "../scheduler/filters.ts";
 import { nodeInfosOf } from "../scheduler/plan-schedule.ts";
 import type { Snapshot } from "../store/store.ts";
@@ -27,6 +35,8 @@ import { movableTaskOf, whyServiceStays } from "./staying.ts";
 /** A move fails if its successor is not ready after this time. The pull of its image has its own limit. */
 export const START_MS_MAX = 300_000;
 
+const MOVED: MoveResult = { kind: "moved" };
+const DEGRADED = skipped("another replica does not serve");
 const STOPPED = skipped("the rebalancing was stopped");
 const REMOVED = skipped("the service was removed");
 const CHANGED = skipped("the task has changed since the plan");
@@ -37,7 +47,7 @@ export type Step =
   /** Without an event, the move may be over after `forMs`. */
   | { readonly kind: "wait"; readonly forMs?: number };
 
-/** The step for the first move without a result. `waitedMs` is the time that its successor has been in one state. */
+/** The step for the first move without a result. `waitedMs` is the time since one of its two tasks changed its state. */
 export function nextStep(snapshot: Snapshot, rebalancing: Rebalancing, waitedMs: number): Step {
   const { moves, results, moving } = rebalancing;
   const move = moves[results.length] as Move;
@@ -45,16 +55,16 @@ export function nextStep(snapshot: Snapshot, rebalancing: Rebalancing, waitedMs:
   const successor = snapshot.get("task", moving.successorID);
   const old = snapshot.get("task", moving.taskID);
   const nodes = new Map(snapshot.list("node").map((node) => [node.id as string, node]));
-  if (successor !== undefined && !isOnTrial(successor) && isWanted(successor)) {
+  const service = snapshot.get("service", move.serviceID);
+  if (service && successor && successor.orchestration?.onTrialFor === undefined) {
     // The orchestrator has given it the slot. The next move may need the old task's resources.
-    const isGone =
-      old === undefined || !blocksSuccessor(old, nodes) || rebalancing.isStopped === true;
-    if (successor.status.state === "running") return isGone ? { kind: "moved" } : { kind: "wait" };
-    return CHANGED;
+    if (rebalancing.isStopped === true) return isWanted(successor) ? MOVED : STOPPED;
+    if (old !== undefined && blocksSuccessor(old, nodes) && isWanted(successor))
+      return { kind: "wait" };
+    return resultInSlot(service, successor, waitedMs);
   }
   const obstacle = obstacleOf(snapshot, rebalancing, move);
   if (obstacle !== undefined) return obstacle;
-  const service = snapshot.get("service", move.serviceID);
   if (service === undefined || old === undefined || !isWanted(old)) return CHANGED;
   // A new constraint may exclude the node of only one of them.
   const isDirty = (task: Task) => isTaskDirty(service, task, nodes.get(task.nodeID ?? ""));
@@ -64,7 +74,16 @@ export function nextStep(snapshot: Snapshot, rebalancing: Rebalancing, waitedMs:
   if (successor !== undefined && isRefusalFinal({ nodes }, successor)) {
     return failed(successor.status.err ?? "the new task has no address");
   }
+  if (successor !== undefined && isPrepared(successor) && waitedMs >= START_MS_MAX) return DEGRADED;
   return trialResult(successor, waitedMs);
+}
+
+/** With stop-first, the successor starts only when it has the slot. It is monitored before the next task moves. */
+function resultInSlot(service: Service, successor: Task, waitedMs: number): Step {
+  if (!isWanted(successor) && !hasFailed(successor)) return CHANGED;
+  if (!isHealthy(successor)) return trialResult(successor, waitedMs);
+  const leftMs = movesStopFirst(service) ? monitorMsOf(service, successor) - waitedMs : 0;
+  return leftMs > 0 ? { kind: "wait", forMs: leftMs } : MOVED;
 }
 
 function beginning(snapshot: Snapshot, rebalancing: Rebalancing, move: Move): Step {

@@ -16,6 +16,8 @@ import { putRebalancing, Rebalancer, startRebalancing } from "./rebalancer.ts";
 
 const IMAGE = "nginx:latest";
 const AUTO = { spec: { labels: { "weft.rebalance": "auto" } } };
+const START_FIRST = { spec: { updateConfig: { parallelism: 1, order: "start-first" } } } as const;
+const STOP_FIRST = { spec: {} };
 /** Longer than a successor's trial. */
 const TRIAL_MS = 10_000;
 
@@ -39,7 +41,13 @@ class Piled {
   static async of(init: ServiceInit = {}, plansInTurns = false): Promise<Piled> {
     const cluster = await SimulatedCluster.of(["n1", "n2"], { plansInTurns });
     await cluster.changeNode("n2", { availability: "drain" });
-    await cluster.createService({ replicas: 4, ports: [makePort()], ...init, id: "s" });
+    await cluster.createService({
+      replicas: 4,
+      ports: [makePort()],
+      ...START_FIRST,
+      ...init,
+      id: "s",
+    });
     const piled = new Piled(cluster);
     await cluster.changeNode("n2", { availability: "active" });
     return piled;
@@ -100,7 +108,7 @@ for (const [name, init, plansInTurns] of [
   ["a service without ports", { ports: [] }, false],
   ["a large service", {}, true],
 ] as const) {
-  test(`the tasks of ${name} move one at a time, successor first`, async () => {
+  test(`with start-first, the tasks of ${name} move one at a time`, async () => {
     await using piled = await Piled.of(init, plansInTurns);
     await piled.begin();
     assert.equal(piled.cluster.spread("s"), "n1:4 n2:1");
@@ -121,6 +129,58 @@ test("the next move waits until the old task has stopped", async () => {
 });
 
 const SKIPPED = "skipped: another task of the service has failed on that node";
+
+test("a replica stops before its successor starts, which is monitored before the next move", async () => {
+  await using piled = await Piled.of(STOP_FIRST);
+  piled.cluster.slow.add("n1");
+  await piled.begin();
+  await piled.changeLeader();
+  assert.equal(piled.cluster.spread("s"), "n1:3");
+  piled.cluster.slow.clear();
+  await piled.cluster.settle();
+  assert.deepEqual([piled.cluster.spread("s"), piled.results], ["n1:3 n2:1", []]);
+  await piled.finish();
+  assert.deepEqual([piled.results, piled.serving], [["moved", "moved"], { min: 3, max: 4 }]);
+});
+
+test("a service's only task serves until its successor has passed", async () => {
+  await using piled = await Piled.of({ ...STOP_FIRST, replicas: 1 });
+  const placement = { constraints: ["node.id==n1"] };
+  await piled.cluster.createService({ id: "load", replicas: 2, task: { placement } });
+  await piled.begin();
+  await piled.finish();
+  assert.deepEqual([piled.results, piled.serving], [["moved"], { min: 1, max: 2 }]);
+});
+
+for (const [fate, min] of [
+  ["is rejected", 4],
+  ["crashes", 3],
+] as const) {
+  test(`with stop-first, ${min} of 4 replicas serve if a successor ${fate}`, async () => {
+    await using piled = await Piled.of(STOP_FIRST);
+    if (fate === "crashes") piled.cluster.fates.set(IMAGE, "failed");
+    else piled.cluster.rejecting.add("n2");
+    await piled.begin();
+    assert.match(piled.results[0] ?? "", /^failed/);
+    assert.deepEqual([piled.results[1], piled.serving.min], [SKIPPED, min]);
+  });
+}
+
+test("no replica stops for a move while another one is down", async () => {
+  await using piled = await Piled.of(STOP_FIRST);
+  piled.cluster.pulled.add(IMAGE);
+  await piled.begin();
+  piled.cluster.slow.add("n1");
+  await piled.cluster.failHealthCheck(piled.cluster.running("s")[0]?.id ?? "");
+  piled.cluster.pulled.clear();
+  await piled.cluster.settle();
+  await piled.cluster.advance(START_MS_MAX);
+  assert.deepEqual(
+    [piled.results[0], piled.serving.min],
+    ["skipped: another replica does not serve", 3],
+  );
+});
+
 const FAILURES: Readonly<Record<string, readonly [(piled: Piled) => Promise<unknown>, RegExp]>> = {
   "is rejected": [
     (piled) => {

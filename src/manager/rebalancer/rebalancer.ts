@@ -46,7 +46,7 @@ export class Rebalancer implements Startable {
   readonly #log: Logger;
   readonly #reconciler: Reconciler;
   readonly #auto = new AutoSchedule();
-  /** The successor and its state, and since when this manager knows them. A new leader begins the wait again. */
+  /** The move's two tasks with their states, and since when this manager knows them. A new leader begins the wait again. */
   #seen = { what: "", sinceMs: 0 };
   #resultsKeptUntilMs = Number.NEGATIVE_INFINITY;
   #isStopped = false;
@@ -155,8 +155,9 @@ export class Rebalancer implements Startable {
   }
 
   #waitedMs(snapshot: Snapshot, { moving }: Rebalancing): number {
-    const id = moving?.successorID ?? "";
-    const what = `${id} ${snapshot.get("task", id)?.status.state}`;
+    const what = [moving?.successorID, moving?.taskID]
+      .map((id) => `${id} ${snapshot.get("task", id ?? "")?.status.state}`)
+      .join();
     const nowMs = this.#clock.monotonic();
     if (what !== this.#seen.what) this.#seen = { what, sinceMs: nowMs };
     return nowMs - this.#seen.sinceMs;

@@ -96,7 +96,8 @@ describe("weft rebalance", { skip: (await labUnavailable()) ?? false }, () => {
 
   it("continues after Ctrl-C, until it is stopped", async () => {
     await setN2("drain");
-    await swarm.create("slow", "--replicas", "2", "--update-monitor", "1h", ...SLEEP);
+    const longTrial = ["--update-order", "start-first", "--update-monitor", "1h"];
+    await swarm.create("slow", "--replicas", "2", ...longTrial, ...SLEEP);
     await setN2("active");
     const command = await swarm.manager.spawn([join(REPOSITORY, "bin/weft"), "rebalance"]);
     await until(async () => (await swarm.running("slow")).length === 3, { what: "the successor" });

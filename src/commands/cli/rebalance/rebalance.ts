@@ -42,7 +42,7 @@ export const rebalanceCommand: Command = {
   operands: "[SERVICE]",
   actions: { "--dry-run": { options: allBut(OPTIONS, "detach") } },
   description: [
-    "Moves tasks from fuller nodes to emptier ones, as after a node has returned or joined. One task moves at a time, and it stops only after its successor has worked for a while. Without a service's name or ID, all replicated services take part. Works on every manager.",
+    "Moves tasks from fuller nodes to emptier ones, as after a node has returned or joined. One task moves at a time, in the service's update order. A service's only task stops after its successor has worked for a while. Without a service's name or ID, all replicated services take part. Works on every manager.",
     "Tasks that must not run twice stay, such as those with a writable mount or a host-mode port. The managers make the moves, so Ctrl-C only ends the wait. If a rebalancing is in progress, the command waits for it first.",
   ],
   options: OPTIONS,

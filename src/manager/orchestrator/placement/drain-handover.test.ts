@@ -48,7 +48,64 @@ test("a service's only task leaves a drained node after another one runs", async
   assert.deepEqual(states.sort(), ["running", "shutdown"]);
 });
 
-test("all tasks of a service leave this way when a label excludes their node", async () => {
+for (const [order, count] of [
+  ["stop-first", 2],
+  ["start-first", 3],
+] as const) {
+  test(`with ${order}, ${count} of 3 replicas run elsewhere while a drained task stops`, async () => {
+    await using cluster = await SimulatedCluster.of(["n1", "n2", "n3"]);
+    await cluster.createService({
+      ...PUBLISHED,
+      replicas: 3,
+      spec: { updateConfig: { parallelism: 1, order } },
+    });
+    const fewest = watchFewest(cluster);
+    cluster.slow.add("n1");
+    await cluster.changeNode("n1", { availability: "drain" });
+    assert.equal(cluster.running("s").length, count);
+    cluster.slow.clear();
+    await cluster.settle();
+    assert.deepEqual([cluster.running("s").length, fewest()], [3, count]);
+  });
+}
+
+for (const fact of ["unhealthy", "interrupted"] as const) {
+  test(`a drained task serves until its successor runs, if the other replica is ${fact}`, async () => {
+    await using cluster = await SimulatedCluster.of(["n1", "n2", "n3"]);
+    await cluster.createService({ ...PUBLISHED, replicas: 2 });
+    const [drained, other] = cluster.running("s");
+    assert.ok(drained?.nodeID && other);
+    for (const id of ["n1", "n2", "n3"]) cluster.slow.add(id);
+    await cluster.store.update((tx) =>
+      tx.put("task", { ...other, status: { ...other.status, [fact]: true } }),
+    );
+    await cluster.changeNode(drained.nodeID, { availability: "drain" });
+    assert.equal(cluster.running("s")[0]?.id, drained.id);
+  });
+}
+
+test("an update and a drain do not stop both replicas in one plan", async () => {
+  await using cluster = await SimulatedCluster.of(["n1", "n2", "n3"]);
+  await cluster.createService({ ...PUBLISHED, replicas: 2 });
+  const fewest = watchFewest(cluster);
+  cluster.pulled.add("v2");
+  await cluster.updateService("s", (spec) => ({
+    ...spec,
+    taskTemplate: { ...spec.taskTemplate, containerSpec: { image: "v2" } },
+  }));
+  await cluster.settle();
+  await cluster.store.update((tx) => {
+    const next = tx.tasksOfService("s").find(({ status }) => status.state === "preparing");
+    const node = tx.get("node", cluster.running("s")[1]?.nodeID ?? "");
+    assert.ok(next && node);
+    tx.put("task", { ...next, status: { ...next.status, state: "ready" } });
+    tx.put("node", { ...node, spec: { ...node.spec, availability: "drain" } });
+  });
+  await cluster.settle();
+  assert.deepEqual([cluster.running("s").length, fewest()], [2, 1]);
+});
+
+test("one task keeps serving when a label excludes the node of all replicas", async () => {
   await using cluster = await SimulatedCluster.of(["n1", "n2"]);
   await cluster.changeNode("n1", { labels: { zone: "a" } });
   const placement = { constraints: ["node.labels.zone==a"] };
@@ -59,7 +116,7 @@ test("all tasks of a service leave this way when a label excludes their node", a
   const fewest = watchFewest(cluster);
   await cluster.changeNode("n1", { labels: { zone: "b" } });
   assert.equal(cluster.spread("s"), "n2:3");
-  assert.equal(fewest(), 3);
+  assert.equal(fewest(), 1);
 });
 
 test("a global service's last task leaves this way when a label moves the service to other nodes", async () => {

@@ -1,9 +1,10 @@
 /**
- * Decides when a task that has to leave its node is stopped. On a live node it continues until its successor runs
- * elsewhere, if clients would notice otherwise (docs/internals/decisions/0007). On an absent node it is kept too, since the node
- * may return before the successor runs (docs/internals/decisions/0018).
+ * Decides when a task that has to leave its node is stopped. On a live node it stops first, unless it is the last one that
+ * serves or its service has the order start-first (docs/internals/decisions/0007). On an absent node it is kept, since the
+ * node may return before the successor runs (docs/internals/decisions/0018).
  */
 
+import { onceForEach } from "../../../base/data/memo.ts";
 import { presenceIn } from "../../../shared/cluster/nodes/node-state.ts";
 import {
   isJob,
@@ -12,9 +13,10 @@ import {
   type Task,
 } from "../../../shared/cluster/objects.ts";
 import { targetPortsOf } from "../../../shared/cluster/ports/target-ports.ts";
+import { isStopFirst } from "../../../shared/cluster/services/update-config.ts";
 import { keepsData } from "../../../shared/cluster/tasks/failover.ts";
 import { isServing, isWanted, phaseOf } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import type { PlacementRules, ServiceContext } from "../service-context.ts";
+import type { ServiceContext, SlotContext } from "../service-context.ts";
 import { isRefusalFinal, lacksAddress } from "../updates/missing-room.ts";
 import { mayReclaimSlotIn } from "./failover.ts";
 
@@ -35,16 +37,14 @@ export type Handover =
   | "wait";
 
 /** `wanted` has the task, and the tasks of its slot that could take its place. */
-export function handoverOf(
-  context: ServiceContext,
-  task: Task,
-  wanted: readonly Task[],
-  { mustLeave }: Pick<PlacementRules, "mustLeave">,
-): Handover {
+export function handoverOf(context: SlotContext, task: Task, wanted: readonly Task[]): Handover {
   const { nodes, service } = context;
+  const { mustLeave } = context.rules;
   const mayComeBack = (each: Task) =>
     each.status.state === "running" && presenceIn(nodes, each) === "absent" && !isJob(service.spec);
-  const canGoOn = (each: Task) => canServeBesideSuccessor(each, nodes);
+  const canGoOn = (each: Task) =>
+    canServeBesideSuccessor(each, nodes) &&
+    (!isStopFirst(service) || each.id === lastServing(context)[0]?.id);
   // An unhealthy task is about to end anyway.
   const isUnhealthy = ({ status }: Task) => status.unhealthy === true;
   const staying = wanted.filter((other) => !mustLeave(other) && !isUnhealthy(other));
@@ -93,24 +93,24 @@ function mayGetNode(context: ServiceContext, task: Task): boolean {
   return !lacksAddress(task) && [...context.nodes.values()].some(hasChanged);
 }
 
-/**
- * If all serving tasks have to leave, and none can run beside its successor, one of them continues until another one
- * serves. This happens when the last of several nodes is drained. Undefined if no task has to be kept.
- */
-export function lastToLeave(
-  context: ServiceContext,
-  tasks: readonly Task[],
-  { mustLeave }: Pick<PlacementRules, "mustLeave">,
-): Task | undefined {
-  const serves = (task: Task) => isWanted(task) && isServing(task, context.nodes);
-  const last = tasks.find(serves);
-  if (last === undefined || last.networksAttachments.length === 0 || canRunTwice(last)) return;
-  if (tasks.some((task) => serves(task) && !mustLeave(task))) return;
-  if (tasks.some((task) => task !== last && serves(task))) return last;
-  const coming = tasks.filter(
-    (task) => isWanted(task) && !mustLeave(task) && mayGetNode(context, task),
+/** The service's serving tasks, if all of them have to leave. The first one keeps the service reachable. */
+const lastServing = onceForEach(({ tasks, nodes, rules }: SlotContext): readonly Task[] => {
+  const serving = tasks.filter(
+    (task) => isWanted(task) && isServing(task, nodes) && task.status.interrupted !== true,
   );
-  return coming.length === 0 || hasHandoverTimedOut(context, last, coming) ? undefined : last;
+  return serving.every(rules.mustLeave) ? serving : [];
+});
+
+/** Whether the task is the last to serve, and cannot run beside its successor. It continues until another replica serves. */
+export function awaitsOtherReplica(context: SlotContext, last: Task): boolean {
+  const { tasks, rules } = context;
+  const [first, second] = lastServing(context);
+  if (last !== first || last.networksAttachments.length === 0 || canRunTwice(last)) return false;
+  if (second !== undefined) return true;
+  const coming = tasks.filter(
+    (task) => isWanted(task) && !rules.mustLeave(task) && mayGetNode(context, task),
+  );
+  return coming.length > 0 && !hasHandoverTimedOut(context, last, coming);
 }
 
 /** Whether the task has waited long enough for these successors. */

@@ -1,17 +1,18 @@
 /**
- * Carries out the move that the rebalancer has begun. The successor starts beside the old task, as in a drain. Unlike a
- * drain, a move does not have to happen. So the successor is on trial, and the other steps of a plan do not see it.
+ * Carries out the move that the rebalancer has begun. Unlike a drain, a move does not have to happen.
+ * So the successor is on trial, and the other steps of a plan do not see it.
  * If the rebalancer gives the move up, the successor is removed, and the slot is as it was before.
  */
 
 import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
-import type { Task } from "../../../shared/cluster/objects.ts";
-import { isServing, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import type { Service, Task } from "../../../shared/cluster/objects.ts";
+import { isStopFirst } from "../../../shared/cluster/services/update-config.ts";
+import { isPrepared, isServing, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { BegunMove } from "../../store/queries/rebalancing.ts";
 import { isDirty, type PlacementRules, type ServiceContext } from "../service-context.ts";
 import { moved } from "../slots/new-tasks.ts";
 import { afterEnding } from "../slots/slot-state.ts";
-import { isOnTrial } from "../slots/slots.ts";
+import { isOnTrial, slotsOf } from "../slots/slots.ts";
 import { portsToAwait, REPORT_MS_MAX } from "../updates/awaited-ports.ts";
 import { proofOf } from "../updates/proof.ts";
 
@@ -19,6 +20,11 @@ export interface Trials {
   /** The tasks for the other steps. */
   readonly regular: readonly Task[];
   readonly onTrial: readonly Task[];
+}
+
+/** Whether the old task stops before its successor starts. A clustered program would count both as members. */
+export function movesStopFirst(service: Service): boolean {
+  return isStopFirst(service) && (service.spec.mode.replicated?.replicas ?? 0) > 1;
 }
 
 export function trialStep(
@@ -41,7 +47,10 @@ export function trialStep(
     // The slot needs another task anyway. The usual rules for a replacement apply.
     if (!isNeeded(old)) return withoutTrial(task);
     if (task.id !== move?.successorID) return { ...task, desiredState: "remove" };
+    if (task.desiredState === "ready" && !movesStopFirst(context.service))
+      return { ...task, desiredState: "running" };
     if (!hasPassed(context, task)) return task;
+    if (isPrepared(task) && !servesInAllSlots(tasks, isNeeded)) return task;
     replaced.push(old);
     return withoutTrial(task);
   });
@@ -60,18 +69,30 @@ function successorOf(
   old: Task,
   { slot, to, successorID }: BegunMove,
 ): Task {
-  const task = moved(context, old, { slotOrNode: { slot } }, "running");
+  const task = moved(
+    context,
+    old,
+    { slotOrNode: { slot } },
+    movesStopFirst(context.service) ? "ready" : "running",
+  );
   const notes = { ...task.orchestration, ...portsToAwait(context, tasks), onTrialFor: old.id };
   return { ...task, id: successorID, nodeID: to, orchestration: notes };
 }
 
-/** Whether the successor has served for as long as an update would monitor it. */
+/** A move must not take a second replica from a service, which could cost its quorum. */
+function servesInAllSlots(tasks: readonly Task[], serves: (task: Task) => boolean): boolean {
+  const slots = slotsOf(tasks);
+  return slots.length > 1 && slots.every(({ wanted }) => wanted.some(serves));
+}
+
+/** Whether the successor is prepared for a move with stop-first, or has served for as long as an update would monitor it. */
 function hasPassed(context: ServiceContext, task: Task): boolean {
   const { nodes, deadlines } = context;
   const node = nodes.get(task.nodeID ?? "");
-  if (node === undefined || nodeStateOf(node).kind !== "ready" || !isServing(task, nodes))
-    return false;
+  if (node === undefined || nodeStateOf(node).kind !== "ready") return false;
+  if (task.desiredState === "ready") return isPrepared(task) && !isDirty(context, task);
   return (
+    isServing(task, nodes) &&
     proofOf(context, { tasks: [task], wanted: [task] }).kind === "passed" &&
     deadlines.hasLasted(node.id, REPORT_MS_MAX)
   );

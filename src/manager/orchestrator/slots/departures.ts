@@ -1,12 +1,11 @@
 /** Reads the state of a slot whose task has ended, or may not stay on its node. */
 
-import { onceForEach } from "../../../base/data/memo.ts";
 import { nodeStateOf, presenceIn, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import { isJob, isTerminal, type Task, type TaskState } from "../../../shared/cluster/objects.ts";
 import { isOneShot } from "../../../shared/cluster/services/one-shot.ts";
 import { isSameTemplate } from "../../../shared/cluster/tasks/task-dirty.ts";
 import { isHealthy, isWanted, phaseOf } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { handoverOf, lastToLeave } from "../placement/drain-handover.ts";
+import { awaitsOtherReplica, handoverOf } from "../placement/drain-handover.ts";
 import { isDirty, type ServiceContext, type SlotContext } from "../service-context.ts";
 import { nextVersionOf } from "../updates/next-version.ts";
 import { takesSlotSoon } from "../updates/takeover.ts";
@@ -46,7 +45,7 @@ function departureOf(context: SlotContext, slot: Slot, task: Task): SlotState | 
 
 function leavingOf(context: SlotContext, slot: Slot, task: Task): SlotState | undefined {
   const { rules, nodes } = context;
-  if (keptServing(context).includes(task)) return undefined;
+  if (awaitsOtherReplica(context, task)) return undefined;
   if (!rules.mayReplace(task))
     return phaseOf(task) === "exited" ? unneeded(task) : { kind: "closed", task };
   if (restartPolicyOf(task).condition === "none")
@@ -54,16 +53,12 @@ function leavingOf(context: SlotContext, slot: Slot, task: Task): SlotState | un
   if (task.status.state === "complete" && isOneShot(task)) return unneeded(task);
   const end = presenceIn(nodes, task) === "absent" ? endOfReplacement(slot) : undefined;
   if (end !== undefined) return end === "complete" ? unneeded(task) : undefined;
-  const handover = handoverOf(context, task, substitutesFor(context, slot, task), rules);
+  const handover = handoverOf(context, task, substitutesFor(context, slot, task));
   if (handover === "wait") return undefined;
   return handover === "stop"
     ? unneeded(task)
     : { kind: handover === "start first" ? "leaving" : "evicted", task };
 }
-
-const keptServing = onceForEach((context: SlotContext) => [
-  lastToLeave(context, context.tasks, context.rules),
-]);
 
 /**
  * The slot's tasks that are as good as a successor of this one, and the task itself. A task of a newer version is not

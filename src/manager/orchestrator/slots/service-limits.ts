@@ -47,8 +47,10 @@ function bringsLatestVersion(context: ServiceContext, predecessor: Task): boolea
  * Whether no task of the slot serves, and one is on its way. Slots with a failed replacement do not count,
  * because they could delay the update for ever.
  */
-function hasGap(context: ServiceContext, { tasks, wanted }: Slot): boolean {
-  if (wanted.some((task) => isServing(task, context.nodes))) return false;
+function hasGap(context: SlotContext, { tasks, wanted }: Slot): boolean {
+  const serving = wanted.filter((task) => isServing(task, context.nodes));
+  // A drain may stop these tasks in the same plan.
+  if (serving.length > 0) return serving.every(context.rules.mustLeave);
   const hasFailed = (task: Task) => task.status.state === "failed" || hasMissedPorts(task);
   if (tasks.some((task) => hasFailed(task) && !isDirty(context, task))) return false;
   const isStarting = (task: Task) =>
