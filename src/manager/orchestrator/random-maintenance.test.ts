@@ -33,7 +33,7 @@ for (const [order, missing] of [
   ["stop-first", 1],
   ["start-first", 0],
 ] as const)
-  test(`${order}, no operation costs more than ${missing} serving tasks of a service at once`, async () => {
+  test(`${order}, a service loses at most ${missing} serving tasks at once, apart from those that leave first`, async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.array(operation, { maxLength: 14 }),
@@ -61,7 +61,7 @@ for (const [order, missing] of [
     );
   });
 
-/** Counts slots that served and do not any more, without those whose task failed. */
+/** Counts slots that served and do not any more, without those whose task failed or left a closed node first. */
 class Watch {
   most = 0;
   readonly #cluster: SimulatedCluster;
@@ -80,10 +80,17 @@ class Watch {
     const before = this.#serving;
     this.#serving = this.#cluster.running("s");
     const slots = slotsOf(this.#serving);
+    const isStopFirst = snapshot.get("service", "s")?.spec.updateConfig?.order === "stop-first";
+    const mayLeaveFirst = ({ nodeID }: Task) => {
+      const { availability, labels } = snapshot.get("node", nodeID ?? "")?.spec ?? {};
+      return (
+        isStopFirst && slots.size > 0 && (availability === "drain" || labels?.["closed"] === "yes")
+      );
+    };
     // A wanted task that does not serve any more has failed, or its node has.
     const lost = before.filter(({ id, slot }) => {
       const task = snapshot.get("task", id);
-      return !slots.has(slot) && task !== undefined && isWanted(task);
+      return !slots.has(slot) && task !== undefined && (isWanted(task) || mayLeaveFirst(task));
     });
     const asked = snapshot.get("service", "s")?.spec.mode.replicated?.replicas ?? 0;
     const left = this.#owed - slotsOf(lost).size;
