@@ -388,16 +388,14 @@ test("auto does not repeat a failed move", async () => {
 
 test("auto catches up after a change of the leader, and after an update", async () => {
   await using piled = await Piled.of(AUTO);
-  const setUpdate = (state: "paused" | "completed") =>
-    piled.cluster.store.update((tx) => {
-      const service = tx.get("service", "s") as Service;
-      tx.put("service", { ...service, updateStatus: { state, message: "" } });
-    });
-  await setUpdate("paused");
+  piled.cluster.missing.add("v2");
+  await piled.change(({ taskTemplate }) => ({
+    taskTemplate: { ...taskTemplate, containerSpec: { image: "v2" } },
+  }));
   await piled.changeLeader();
   await piled.cluster.advance(STEADY_MS);
   assert.equal(piled.rebalancing, undefined);
-  await setUpdate("completed");
+  await piled.cluster.rollBack("s");
   await piled.cluster.settle();
   await piled.finish();
   assert.equal(piled.cluster.spread("s"), "n1:2 n2:2");

@@ -141,16 +141,36 @@ test("slots that keep crashing get a working version before their turn", async (
   assert.equal(it.shown(), "updating: v3 v3 v3");
 });
 
-test("a version that has recovered in all slots counts as stable, although its update is still paused", async () => {
+test("a paused update completes when all slots have recovered, and no rollback skips its version", async () => {
   await using it = await web({}, replicas(1));
   await it.deploy("v2");
   it.cluster.fates.clear();
   await it.cluster.advance(5_000);
-  await it.cluster.advance(60_000);
+  await it.cluster.advance(9_000);
   assert.equal(it.shown(), "paused: v2");
-  await it.update(replicas(2));
-  assert.equal(it.shown(), "undefined: v2 v2");
+  await it.cluster.advance(1_000);
+  assert.equal(it.shown(), "completed: v2");
+  it.cluster.fates.set("v2", "failed").set("v3", "failed");
+  await it.cluster.endTask(it.cluster.running("web")[0]?.id ?? "", "failed");
+  await it.deploy("v3");
+  it.cluster.fates.delete("v2");
+  await it.rollBack();
+  assert.equal(it.shown(), "rollback_completed: v2");
 });
+
+for (const [what, restartPolicy, count, fate, shown] of [
+  ["stays paused if only its failed slot recovers", {}, 3, "running", "paused: v2 v1 v1"],
+  ["stays paused if its server exits with 0 at once", {}, 1, "complete", "paused: "],
+  ["completes if its periodic work succeeds", { delay: 60e9 }, 1, "complete", "completed: "],
+] as const) {
+  test(`a paused update ${what}`, async () => {
+    await using it = await web({ restartPolicy }, replicas(count));
+    await it.deploy("v2");
+    it.cluster.fates.set("v2", fate);
+    for (let waits = 0; waits < 3; waits++) await it.cluster.advance(60_000);
+    assert.equal(it.shown(), shown);
+  });
+}
 
 test("a rollback does not wait for the failed task's restart delay", async () => {
   await using it = await web(
@@ -172,7 +192,7 @@ test("a database that is stopped and started during a pause does not return to i
   await it.update(replicas(0));
   it.cluster.fates.clear();
   await it.update(replicas(1));
-  assert.equal(it.shown(), "paused: v2");
+  assert.equal(it.shown(), "completed: v2");
 });
 
 test("each node of a global service with data has its own version again after a drain", async () => {

@@ -38,13 +38,13 @@ export function afterWrite(
   const hasCanary = canaryWaitOf(before) !== undefined;
   if (isJob(before.spec) || !(isPaused || isBeingUpdated(snapshot, before)))
     return withCanary(snapshot, before, written);
-  const isProven = !hasCanary && worksEverywhere(snapshot, before, Date.parse(now));
   const continues =
     isPaused || hasCanary
-      ? isScaled(before.spec, written.spec) && !isProven
+      ? isScaled(before.spec, written.spec)
       : needsSameTasks(before.spec, written.spec);
   if (continues) return continued(before, written);
-  if (isProven) return withCanary(snapshot, before, written);
+  if (!hasCanary && worksEverywhere(snapshot, before, Date.parse(now)))
+    return withCanary(snapshot, before, written);
   const target = isSkipped(before, written.spec) ? withPreviousOf(before, written) : written;
   const service = withCanary(snapshot, before, target);
   // The version has to be judged even if all slots have it already, so that none is outdated.

@@ -126,13 +126,8 @@ const versionsInUse = onceForEach((context: ServiceContext) => {
   // After a rollback the previous spec is the rejected one.
   if (state === "rollback_paused")
     return { isLatestSteady, stable: isLatestSteady ? undefined : earlier };
-  // An update stays paused after a passing failure, even if all slots work with its version.
-  const hasRecovered = state === "paused" && isLatestSteady && earlier === undefined;
   const isLatestStable =
-    state === "rollback_started" ||
-    hasRecovered ||
-    wanted.length === 0 ||
-    isPlannedBesideCanary(context);
+    state === "rollback_started" || wanted.length === 0 || isPlannedBesideCanary(context);
   return {
     isLatestSteady,
     stable: isLatestStable ? undefined : (earlier ?? previousVersion(service, tasks)),

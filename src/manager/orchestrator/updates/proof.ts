@@ -125,13 +125,29 @@ export function isSteady(service: Service, task: Task, nowMs: number): boolean {
   if (!isHealthy(task) || lacksAwaitedPort(task)) return false;
   return (
     task.orchestration?.failures === undefined ||
-    runMsOf(task, nowMs) > 2 * monitorMsOf(service, task)
+    runMsOf(task, nowMs) >= 2 * monitorMsOf(service, task)
   );
 }
 
 function runMsOf(task: Task, nowMs: number): number {
+  return nowMs - startMsOf(task);
+}
+
+function startMsOf(task: Task): number {
   const { runningAt } = task.orchestration ?? {};
-  return nowMs - (runningAt === undefined ? dueMsOf(task) : Date.parse(runningAt));
+  return runningAt === undefined ? dueMsOf(task) : Date.parse(runningAt);
+}
+
+/** Whether the version of a paused update has worked in all slots after all, for twice the monitoring time. */
+export function hasRecovered(context: ServiceContext, slots: readonly Slot[]): boolean {
+  const { snapshot, service, nodes, deadlines } = context;
+  const hasLasted = (task: Task) =>
+    deadlines.reached(task.id, startMsOf(task), 2 * monitorMsOf(service, task)) &&
+    nodeStateOf(nodes.get(task.nodeID ?? "")).kind !== "reconnecting";
+  return (
+    slots.every(({ wanted }) => wanted.filter(isHealthy).every(hasLasted)) &&
+    worksEverywhere(snapshot, service, deadlines.nowMs)
+  );
 }
 
 /**
@@ -147,7 +163,16 @@ export function worksEverywhere(snapshot: Snapshot, service: Service, nowMs: num
     monitorMsOf(service, task) <= DEFAULT_MONITOR_MS ||
     runMsOf(task, nowMs) >= monitorMsOf(service, task);
   const tasks = slotsOf(snapshot.tasksOfService(service.id))
-    .flatMap((slot) => (isEndedByPolicy(slot, service) ? slot.tasks.slice(-1) : slot.wanted))
+    .flatMap((slot) => decidingTasksOf(service, slot))
     .filter((task) => presenceOf(task, nodeOf(task)) === "present" && !isRefused(task));
   return tasks.some(isOldEnough) && tasks.every(works);
+}
+
+/** A slot that has ended, or that waits for its next period, is judged by its last run. */
+function decidingTasksOf(service: Service, slot: Slot): readonly Task[] {
+  if (isEndedByPolicy(slot, service)) return slot.tasks.slice(-1);
+  const waits =
+    slot.wanted.length === 1 &&
+    slot.wanted.every((task) => task.desiredState === "ready" && isPeriodic(task.spec));
+  return waits && slot.tasks.length > 1 ? slot.tasks.slice(-2, -1) : slot.wanted;
 }

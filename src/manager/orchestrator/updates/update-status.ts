@@ -20,7 +20,7 @@ import type { ServiceContext } from "../service-context.ts";
 import type { Slot } from "../slots/slots.ts";
 import { hasMissedPorts, lackText } from "./awaited-ports.ts";
 import { awaitedTasks, freeTurns, type JudgedSlot } from "./pace.ts";
-import { countsFailures, proofOf } from "./proof.ts";
+import { countsFailures, hasRecovered, proofOf } from "./proof.ts";
 import { isOutdated } from "./turns.ts";
 
 /** An update pauses after this if it needs a node whose daemon or Engine is away while its task continues. */
@@ -45,7 +45,10 @@ export function judgeUpdate(
 ): Verdict {
   const halted = (service: Service) => ({ service, turns: 0 });
   const known = before.service.updateStatus;
-  if (isUnfinished(known) && !isUnderWay(known)) return halted(before.service);
+  if (known !== undefined && isUnfinished(known) && !isUnderWay(known)) {
+    const isOver = !slots.some((slot) => isOutdated(before, slot)) && hasRecovered(before, slots);
+    return halted(isOver ? completed(before.service, known, before.deadlines.now) : before.service);
+  }
   const outdated = slots.filter((slot) => isOutdated(before, slot));
   if (outdated.length === 0 && !isUnderWay(known)) return halted(before.service);
   const context = { ...before, service: begun(before) };
@@ -129,7 +132,7 @@ function concluded(context: ServiceContext, judged: readonly JudgedSlot[]): Serv
 }
 
 function completed(service: Service, status: UpdateStatus, now: string): Service {
-  const isRollback = status.state === "rollback_started";
+  const isRollback = status.state === "rollback_started" || status.state === "rollback_paused";
   const { failedTasks: _failedTasks, cause, ...shown } = status;
   return {
     ...service,
