@@ -63,6 +63,21 @@ describe("tasks", () => {
     assert.match(givenUp, /^shutdown running its node has the data/);
   });
 
+  it("of a removed service are listed only while their node stops them", async () => {
+    await api.backend.store.update((tx) => {
+      tx.put("node", makeNode({ id: "dead", state: "down" }));
+      const task = { serviceID: "gone", nodeID: NODE_ID, desiredState: "remove" } as const;
+      tx.put("task", makeTask({ ...task, id: "stopping" }));
+      tx.put("task", makeTask({ ...task, id: "ended", state: "shutdown" }));
+      tx.put("task", makeTask({ ...task, id: "old", state: "failed", desiredState: "shutdown" }));
+      tx.put("task", makeTask({ ...task, id: "absent", nodeID: "dead" }));
+    });
+    assert.deepEqual(
+      (await list("/tasks")).map((task) => task["ID"]),
+      ["stopping"],
+    );
+  });
+
   it("of a removed node do not count as running", async () => {
     await put(makeService({ id: "s1" }));
     const task = makeTask({ serviceID: "s1", nodeID: "removed" });

@@ -5,8 +5,10 @@ import { taskErrors } from "../../../manager/causes/task-errors.ts";
 import { waitOf } from "../../../manager/causes/tasks/task-waits.ts";
 import { findNode, findService, findTask } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
+import { presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import { TASK_STATES, type Task, type TaskState } from "../../../shared/cluster/objects.ts";
 import { isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
+import { hasEnded } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { taskName } from "../../../shared/cluster/tasks/task-names.ts";
 import { type Answer, type ApiCall, param } from "../request/call.ts";
 import { type Filters, parseFilters } from "../request/filters.ts";
@@ -69,6 +71,7 @@ function candidatesOf(
 
 function isListed(task: Task, filters: Filters, snapshot: Snapshot): boolean {
   return (
+    !isLeftover(task, snapshot) &&
     filters.prefix("id", [task.id]) &&
     filters.prefix("name", [taskName(task)]) &&
     filters.labels("label", task.serviceAnnotations.labels) &&
@@ -79,6 +82,15 @@ function isListed(task: Task, filters: Filters, snapshot: Snapshot): boolean {
     filters.some("runtime", (runtime) => runtime === "container") &&
     filters.some("_up-to-date", (wanted) => String(isCurrent(task, snapshot)) === wanted)
   );
+}
+
+/**
+ * Whether the task's service is removed, and no node is stopping the task. `docker stack rm --detach=false` counts the
+ * answers that have an ended task, and waits until the list has that length. So one such answer can make it wait for ever.
+ */
+function isLeftover(task: Task, snapshot: Snapshot): boolean {
+  if (snapshot.get("service", task.serviceID) !== undefined) return false;
+  return hasEnded(task) || presenceOf(task, snapshot.get("node", task.nodeID ?? "")) !== "present";
 }
 
 /** Whether the orchestrator will keep the task. Clients that wait for an update ignore the others. */
