@@ -1,4 +1,4 @@
-/** The CLI's recent lookups in a registry, for the images that this node's Engine has too. */
+/** The CLI's recent lookups in a registry. */
 import type { Clock } from "../../../base/clock.ts";
 import type { PinnedImage } from "../../../shared/cluster/objects.ts";
 import { decodeImage } from "../../../shared/docker/engine-objects.ts";
@@ -16,29 +16,34 @@ export interface FoundImage {
   readonly createdAt: string;
 }
 
+export interface Lookup {
+  /** Whether the registry has given no digest. */
+  readonly hasFailed: boolean;
+  /** The image of that name in this node's Engine. */
+  readonly found: FoundImage | undefined;
+}
+
 export class ImageLookups {
   readonly #clock: Clock;
-  #lookups: readonly { readonly name: string; readonly at: number; readonly found: FoundImage }[] =
-    [];
+  #lookups: readonly (Lookup & { readonly name: string; readonly at: number })[] = [];
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** `answer`: the Engine's description of the image. */
-  note(name: string, answer: EngineAnswer): void {
-    const lookup = { name, at: this.#clock.monotonic(), found: foundIn(answer) };
+  note(name: string, result: Lookup): void {
+    const lookup = { ...result, name, at: this.#clock.monotonic() };
     this.#lookups = [...this.#lookups, lookup].slice(-LOOKUPS_MAX);
   }
 
   /** Each lookup counts for one write. */
-  take(name: string): FoundImage | undefined {
+  take(name: string): Lookup | undefined {
     const since = this.#clock.monotonic() - LOOKUP_MS_MAX;
     const lookup = this.#lookups.findLast(
       (each) => isSameImage(each.name, name) && each.at >= since,
     );
     this.#lookups = this.#lookups.filter((each) => each !== lookup && each.at >= since);
-    return lookup?.found;
+    return lookup;
   }
 }
 

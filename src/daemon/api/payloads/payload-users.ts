@@ -1,16 +1,20 @@
-/** The services that use a changed secret or config: `weft config set` updates them, and a deploy names the others. */
+/** The services that use a changed secret or config: `weft config set` updates them, and a deploy warns. */
 import { defined } from "../../../base/data/defined.ts";
 import { messageOf } from "../../../base/errors.ts";
 import type { ConfigID, SecretID } from "../../../base/ids.ts";
 import { shortList } from "../../../base/text/short-list.ts";
 import {
   isCurrent,
+  isListed,
   oldVersionsIn,
   PAYLOAD_KINDS,
   payloadName,
+  referencedIDs,
   usersOf,
   versionsOf,
 } from "../../../manager/store/queries/payload-versions.ts";
+import { tlsUsersOf } from "../../../manager/store/queries/route-certificates.ts";
+import { servicesProtectedBy } from "../../../manager/store/queries/route-users.ts";
 import type { Snapshot, Store, Transaction } from "../../../manager/store/store.ts";
 import {
   type ContainerSpec,
@@ -19,6 +23,7 @@ import {
   type Service,
   type ServiceSpec,
 } from "../../../shared/cluster/objects.ts";
+import { httpRoutesOf } from "../../../shared/cluster/routes/http-labels.ts";
 import { stackOf } from "../../../shared/cluster/services/start-order.ts";
 import { updateService } from "../services/service-writes.ts";
 
@@ -88,24 +93,56 @@ function withVersion(
 }
 
 /**
- * Warnings for an update that has left an old version. They name the services that keep one, except those of the same
- * stack, which the deploy updates too.
+ * Names the secrets and configs whose content an update replaces. Docker's CLI prints warnings only for the update of a
+ * service, and not for that of the secret itself.
  */
-export function leftBehindWarnings(snapshot: Snapshot, service: Service): readonly string[] {
-  const { spec, previousSpec = spec } = service;
-  const stack = stackOf(spec);
-  if (stack === undefined) return [];
+export function replacementWarnings(
+  snapshot: Snapshot,
+  before: Service,
+  spec: ServiceSpec,
+): readonly string[] {
   return PAYLOAD_KINDS.flatMap((kind) => {
-    const namesIn = ({ taskTemplate }: ServiceSpec) =>
-      new Set(oldVersionsIn(snapshot, kind, taskTemplate.containerSpec).map(payloadName));
-    return [...namesIn(previousSpec).difference(namesIn(spec))].flatMap((name) => {
-      const others = outdatedUsers(snapshot, kind, name)
-        .filter((other) => stackOf(other.spec) !== stack)
-        .map((other) => other.spec.name);
-      if (others.length === 0) return [];
-      return `services outside the stack keep an old version of the ${kind} ${name}: ${shortList(others.sort())}. 'weft ${kind} set ${name} FILE' updates them`;
-    });
+    const old = oldVersionsIn(snapshot, kind, before.spec.taskTemplate.containerSpec);
+    const had = referencedIDs(before.spec.taskTemplate.containerSpec, kind);
+    const mounted = referencedIDs(spec.taskTemplate.containerSpec, kind)
+      .flatMap((id) => (had.includes(id) ? [] : (snapshot.get(kind, id) ?? [])))
+      .filter((payload) => old.some((each) => payloadName(each) === payload.spec.name));
+    const replaced =
+      kind === "secret" ? [...mounted, ...newSecretsOfRoutes(snapshot, before)] : mounted;
+    return [...new Set(replaced.map(payloadName))].flatMap((name) => [
+      `${spec.name} gets new content in the ${kind} ${name}`,
+      ...leftBehindWarnings(snapshot, spec, kind, name),
+    ]);
   });
+}
+
+/** A label names a secret without its version. New content is a new object, which is younger than the service's last write. */
+function newSecretsOfRoutes(snapshot: Snapshot, service: Service): readonly Payload[] {
+  if (httpRoutesOf(service.spec).length === 0) return [];
+  const isUsed = ({ id }: Payload) =>
+    [...tlsUsersOf(snapshot, id), ...servicesProtectedBy(snapshot, id)].some(
+      (user) => user.id === service.id,
+    );
+  return snapshot
+    .list("secret")
+    .filter((secret) => isListed(secret) && secret.createdAt > service.updatedAt && isUsed(secret));
+}
+
+/** Names the services that keep an old version, except those of the same stack, which the deploy updates too. */
+function leftBehindWarnings(
+  snapshot: Snapshot,
+  spec: ServiceSpec,
+  kind: PayloadKind,
+  name: string,
+): readonly string[] {
+  const stack = stackOf(spec);
+  const others = outdatedUsers(snapshot, kind, name)
+    .filter((other) => stackOf(other.spec) !== stack)
+    .map((other) => other.spec.name);
+  if (stack === undefined || others.length === 0) return [];
+  return [
+    `services outside the stack keep an old version of the ${kind} ${name}: ${shortList(others.sort())}. 'weft ${kind} set ${name} FILE' updates them`,
+  ];
 }
 
 function outdatedUsers(snapshot: Snapshot, kind: PayloadKind, name: string): readonly Service[] {

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { afterEach, beforeEach, test } from "node:test";
 import { FakeClock } from "../../../base/testing/fake-clock.ts";
+import { pacedClock } from "../../../base/testing/paced-clock.ts";
 import { diagnoser } from "../../../manager/causes/diagnosis.ts";
 import { findService } from "../../../manager/store/queries/finders.ts";
 import type { PayloadKind } from "../../../shared/cluster/objects.ts";
@@ -151,16 +152,20 @@ for (const kind of ["secret", "config"] as const) {
     assert.deepEqual(api.backend.store.view().list(kind), []);
   });
 
-  test(`a deploy names the services outside the stack that keep the old ${kind}`, async () => {
+  test(`a deploy names a replaced ${kind}, and the services outside the stack that keep the old one`, async () => {
     const first = await createUsed(kind);
     for (const name of ["app_a", "app_b"]) {
       await send("POST", "/services/create", serviceSpec(kind, name, first, STACK));
     }
     const spec = serviceSpec(kind, "app_a", await change(kind, specOf("two")), STACK);
     assert.deepEqual((await update("/services/app_a", spec)).Warnings, [
+      `app_a gets new content in the ${kind} site`,
       `services outside the stack keep an old version of the ${kind} site: web. 'weft ${kind} set site FILE' updates them`,
     ]);
     assert.equal((await update("/services/app_a", spec)).Warnings, null);
+    assert.equal((await update("/services/app_a", spec, "&rollback=previous")).Warnings, null);
+    const without = { ...spec, Name: "app_b", TaskTemplate: { ContainerSpec: { Image: "nginx" } } };
+    assert.equal((await update("/services/app_b", without)).Warnings, null);
     await update("/services/web", serviceSpec(kind, "web", first, { still: "works" }));
     assert.deepEqual(problemsOf("web"), [`the service uses an old version of the ${kind} site`]);
     assert.deepEqual(problemsOf("app_a"), []);
@@ -193,6 +198,26 @@ for (const kind of ["secret", "config"] as const) {
     assert.notEqual((await set(ID.slice(0, 5), "x")).ID, ID, "a name is no ID's prefix");
   });
 }
+
+test("a deploy names a replaced secret that only a label refers to", async (t) => {
+  await send("POST", "/secrets/create", specOf("one"));
+  const Labels = {
+    ...STACK,
+    "weft.http.host": "a.example",
+    "weft.http.port": "80",
+    "weft.http.tls": "site",
+  };
+  const spec = { Name: "app_a", Labels, TaskTemplate: { ContainerSpec: { Image: "nginx" } } };
+  await send("POST", "/services/create", spec);
+  const laterMs = pacedClock.now() + 60_000;
+  t.mock.method(pacedClock, "now", () => laterMs);
+  await change("secret", specOf("two"));
+  assert.deepEqual((await update("/services/app_a", spec)).Warnings, [
+    "app_a gets new content in the secret site",
+  ]);
+  await change("secret", specOf("two"));
+  assert.equal((await update("/services/app_a", spec)).Warnings, null);
+});
 
 test("a service that cannot be updated does not keep the others from a new config", async () => {
   const first = await createUsed("config");

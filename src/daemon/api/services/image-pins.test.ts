@@ -33,7 +33,7 @@ async function write({
     ? `/services/app/update?version=${known.version.index}${query}`
     : "/services/create";
   const TaskTemplate = { ContainerSpec: { Image }, ForceUpdate, RestartPolicy };
-  await api.post(path, { Name: "app", TaskTemplate, Mode: { Replicated: { Replicas } } });
+  return await api.post(path, { Name: "app", TaskTemplate, Mode: { Replicated: { Replicas } } });
 }
 
 test("naming the image pins its present ID, other updates keep it, and a rollback returns the old one", async () => {
@@ -122,6 +122,37 @@ test("a registry's digest and a program's write without a lookup get no pin", as
   await write();
   await write({ ForceUpdate: 1 });
   assert.equal(pin(), undefined);
+});
+
+const RESOLVED = `app:1@${idOf("9")}`;
+const storedImage = () => stored().spec.taskTemplate.containerSpec.image;
+
+for (const hasTag of [true, false]) {
+  test(`a refused lookup keeps the digest, on a manager ${hasTag ? "with" : "without"} an old tag`, async () => {
+    if (hasTag) build("1");
+    await write({ Image: RESOLVED });
+    for (const status of [429, 403, 500]) {
+      api.engine.answers.set("GET /distribution/app:1/json", [status, "{}"]);
+      const answer = await write({ isNamed: true, ForceUpdate: status });
+      assert.deepEqual(
+        [storedImage(), pin(), stored().spec.taskTemplate.forceUpdate],
+        [RESOLVED, undefined, status],
+      );
+      assert.match(JSON.stringify(answer), /app keeps its image app:1@sha256:9/);
+    }
+    await write({ isNamed: true, Image: "app:2" });
+    assert.equal(storedImage(), "app:2");
+  });
+}
+
+test("a client that drops the digest without a refusal gets the tag, and not the manager's image", async () => {
+  build("1");
+  api.engine.answers.set("GET /distribution/app:1/json", [200, "{}"]);
+  for (const drop of [() => write({ isNamed: true }), () => deployUnresolved()]) {
+    await write({ Image: RESOLVED });
+    await drop();
+    assert.deepEqual([storedImage(), pin()], ["app:1", undefined]);
+  }
 });
 
 /** Stores a task of the present spec in each slot. Ended ones are not restarted. */

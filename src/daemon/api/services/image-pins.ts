@@ -6,6 +6,7 @@
  */
 
 import * as v from "valibot";
+import { defined } from "../../../base/data/defined.ts";
 import { isEndedByPolicy } from "../../../manager/orchestrator/slots/restart-policy.ts";
 import { type Slot, slotsOf } from "../../../manager/orchestrator/slots/slots.ts";
 import { findService } from "../../../manager/store/queries/finders.ts";
@@ -32,6 +33,8 @@ import { type ApiCall, readRequest } from "../request/call.ts";
 
 /** The header that carries the image to the leader. */
 const IMAGE_HEADER = "x-weft-image";
+/** Its value if the service keeps its digest. A leader of 0.6.0 reads that as no image. */
+const STORED_DIGEST = "stored digest";
 const FIRST_CLI_WITHOUT_LOOKUP = 29;
 
 export const imagePin = v.object({
@@ -49,15 +52,19 @@ export async function attachImage(call: ApiCall): Promise<void> {
   else call.request.headers[IMAGE_HEADER] = JSON.stringify(found);
 }
 
-async function imageFor(call: ApiCall): Promise<FoundImage | undefined> {
+async function imageFor(call: ApiCall): Promise<FoundImage | typeof STORED_DIGEST | undefined> {
   const { backend, engine, lookups } = call.context;
   const spec = await readRequest(call, serviceSpec);
   const [name = "", digest] = spec.taskTemplate.containerSpec.image.split("@");
-  const found = lookups.take(name);
+  const lookup = lookups.take(name);
   if (digest !== undefined) return undefined;
   const [snapshot, reference] = [backend.manager()?.store.view(), call.params["id"]];
-  if (found !== undefined || snapshot === undefined) return found;
+  if (snapshot === undefined) return lookup?.found;
   const stored = reference === undefined ? undefined : findService(snapshot, reference).spec;
+  // This manager's tag may be older than the version that runs.
+  if (stored !== undefined && losesDigest(stored, spec))
+    return lookup?.hasFailed ? STORED_DIGEST : undefined;
+  if (lookup !== undefined) return lookup.found;
   const kind = pinWithoutLookup(call, stored, spec);
   if (kind === undefined) return undefined;
   const path = `/images/${encodeURIComponent(name)}/json`;
@@ -96,6 +103,30 @@ function pinWithoutLookup(
     (omitsLookup && sameValue(stored, withPin(spec, pinnedImage)));
   if (pinnedImage.isSpare) return isNamed || isDeploy ? "spare" : undefined;
   return isNamed ? "pin" : undefined;
+}
+
+function losesDigest(stored: ServiceSpec, spec: ServiceSpec): boolean {
+  const [name = "", digest] = stored.taskTemplate.containerSpec.image.split("@");
+  return digest !== undefined && isSameImage(name, spec.taskTemplate.containerSpec.image);
+}
+
+/** After a failed lookup, the spec keeps what the last successful one has found: the digest and its platforms. */
+export function withStoredDigest(
+  { request }: ApiCall,
+  stored: ServiceSpec,
+  spec: ServiceSpec,
+): { readonly spec: ServiceSpec; readonly warnings: readonly string[] } {
+  if (request.headers[IMAGE_HEADER] !== JSON.stringify(STORED_DIGEST) || !losesDigest(stored, spec))
+    return { spec, warnings: [] };
+  const { image } = stored.taskTemplate.containerSpec;
+  const platforms = stored.taskTemplate.placement?.platforms;
+  const taskTemplate = {
+    ...spec.taskTemplate,
+    containerSpec: { ...spec.taskTemplate.containerSpec, image },
+    ...defined({ placement: platforms && { ...spec.taskTemplate.placement, platforms } }),
+  };
+  const warning = `${spec.name} keeps its image ${image}, because the registry gave no digest. For a newer version, deploy again when the registry answers, with --with-registry-auth if it is private`;
+  return { spec: { ...spec, taskTemplate }, warnings: [warning] };
 }
 
 function haveSameImage(one: ServiceSpec, other: ServiceSpec): boolean {

@@ -27,7 +27,7 @@ import { httpRoutesOf, publicPortOf } from "../../../shared/cluster/routes/http-
 import { replicaDataRemarks } from "../../../shared/cluster/volumes/replica-data.ts";
 import { twoWriterWarnings } from "../../../shared/cluster/volumes/two-writers.ts";
 import { engineNetwork, isPlaceholder } from "../engine/engine-networks.ts";
-import { leftBehindWarnings } from "../payloads/payload-users.ts";
+import { replacementWarnings } from "../payloads/payload-users.ts";
 import {
   type Answer,
   type ApiCall,
@@ -42,7 +42,7 @@ import { requireManager } from "../request/manager.ts";
 import { knowsClusterVolumes } from "../volumes/volumes.ts";
 import { canaryWarnings } from "./canary-writes.ts";
 import { hostNetworkWarnings, withTaskNetworks } from "./host-network.ts";
-import { attachedImage, withPin } from "./image-pins.ts";
+import { attachedImage, withPin, withStoredDigest } from "./image-pins.ts";
 import { editMark, replicaWarnings } from "./kept-replicas.ts";
 import { oldEngineWarnings, refuseIgnoredRestrictions } from "./old-engines.ts";
 import { inventName, isNamedLike } from "./service-names.ts";
@@ -127,16 +127,19 @@ export async function postServiceUpdate(call: ApiCall): Promise<Answer> {
   const update = { reference, version, now, registryAuthFrom, ...registryAuthOf(call) };
   const isDeploy = (await readRequest(call, editMark)).task?.runtime === undefined;
   const ofUpdate = await store.update((tx) => {
-    const before = findService(tx, reference).spec;
+    const before = findService(tx, reference);
+    const kept = withStoredDigest(call, before.spec, spec);
     if (rollback) rollBackService(tx, update);
-    else updateService(tx, { ...update, spec, isDeploy, foundImage: attachedImage(call) });
+    else
+      updateService(tx, { ...update, spec: kept.spec, isDeploy, foundImage: attachedImage(call) });
     const service = findService(tx, reference);
     return {
       service,
       warnings: [
-        ...leftBehindWarnings(tx, service),
+        ...kept.warnings,
+        ...replacementWarnings(tx, before, service.spec),
         ...canaryWarnings(service),
-        ...replicaDataRemarks(service.spec, before),
+        ...replicaDataRemarks(service.spec, before.spec),
       ],
     };
   });
