@@ -1,4 +1,5 @@
 /** The local Engine's networks, including the placeholders for the cluster's networks. */
+import { isName } from "../../../manager/store/queries/finders.ts";
 import { NETWORK_LABEL } from "../../../shared/cluster/engine-labels.ts";
 import {
   type DockerNetwork,
@@ -14,6 +15,8 @@ export const WEFT_DRIVER = "weft";
 export interface EngineNetwork {
   /** The Engine has no network with this name, ID or prefix of an ID. */
   readonly isMissing: boolean;
+  /** The Engine has taken a name in the cluster for the beginning of an ID. The network counts as missing. */
+  readonly isMistaken: boolean;
   /** The Engine's description; empty without one. */
   readonly described: DockerNetwork;
 }
@@ -25,7 +28,11 @@ export async function engineNetwork(
   const path = `/networks/${encodeURIComponent(reference)}`;
   const answer = await context.engine.get(path, signal);
   const described = decodeNetwork(answer.status === 200 ? jsonOf(answer) : {});
-  return { isMissing: answer.status === 404, described };
+  const isByID =
+    answer.status === 200 && described.Name !== reference && described.Id.startsWith(reference);
+  if (isByID && isName(context.backend.manager()?.store.view(), reference))
+    return { isMissing: true, isMistaken: true, described: decodeNetwork({}) };
+  return { isMissing: answer.status === 404, isMistaken: false, described };
 }
 
 /** All networks of the Engine; empty when it does not answer with 200. */

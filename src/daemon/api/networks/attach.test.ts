@@ -129,6 +129,19 @@ describe("a container of a user's own", () => {
     assert.deepEqual(api.backend.calls, []);
   });
 
+  it("is in the cluster's network when that name begins the ID of an Engine's network", async (t) => {
+    const network = makeOverlay({ id: "x-id", name: "db", spec: { attachable: true } });
+    await api.backend.store.update((tx) => tx.put("network", network));
+    t.mock.method(api.backend.attachments, "localName", () => undefined);
+    for (const [at, NetworkMode] of ["db4", "db", "db4", "db"].entries()) {
+      // The second pair is asked on a worker.
+      if (at === 2) t.mock.method(api.backend, "manager", () => undefined);
+      api.engine.answers.set(`GET /networks/${NetworkMode}`, [200, '{"Id":"db47","Name":"own"}']);
+      await post("/containers/create?name=x", { HostConfig: { NetworkMode } });
+      assert.equal(JSON.stringify(lastBody()).includes("10.0.1.9"), NetworkMode === "db");
+    }
+  });
+
   it("is refused with Docker's text when the network is not attachable", async () => {
     const [status, answer] = await post("/containers/create?name=x", {
       HostConfig: { NetworkMode: "shut" },

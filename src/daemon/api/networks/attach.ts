@@ -18,11 +18,13 @@ import {
 } from "../../../base/errors.ts";
 import { canonicalAddress, isOfIPv6 } from "../../../base/net/ip-address.ts";
 import { systemRandom } from "../../../base/random.ts";
+import { isName } from "../../../manager/store/queries/finders.ts";
 import { interfaceNameWarnings } from "../../../shared/cluster/networks/endpoint-options.ts";
 import {
   type CreateRequest,
   type DockerContainer,
   type DockerEndpoint,
+  type DockerNetwork,
   decodeConnectRequest,
   decodeContainer,
   decodeCreateRequest,
@@ -32,6 +34,7 @@ import {
 import type { AssignedAttachment, AttachmentRequest } from "../../../shared/protocol/assignment.ts";
 import { engineNetwork, isPlaceholder } from "../engine/engine-networks.ts";
 import { jsonOf } from "../engine/engine-proxy.ts";
+import { SHORT_ID_LENGTH } from "../relay/local-names.ts";
 import { type Answer, type ApiCall, bodyOf, param, passOn } from "../request/call.ts";
 import { inventName } from "../services/service-names.ts";
 import { hiddenAliases } from "./aliases.ts";
@@ -136,7 +139,9 @@ async function connectUnknown(
   body: Buffer,
   container: DockerContainer,
 ): Promise<Answer> {
-  if (container.State.Running) throw unknownNetwork(param(call, "id"));
+  const network = param(call, "id");
+  const { described } = await engineNetwork(call, network);
+  if (container.State.Running && !isOwnByShortID(described, network)) throw unknownNetwork(network);
   return await passOn(call, { body });
 }
 
@@ -238,6 +243,7 @@ async function clusterNetworksOf(call: ApiCall, given: CreateRequest): Promise<r
 async function localNetwork(call: ApiCall, reference: string): Promise<string | undefined> {
   const name = call.context.backend.member()?.agent.attachments.localName(reference);
   if (name === undefined || name === reference) return name;
+  if (isName(call.context.backend.manager()?.store.view(), reference)) return undefined;
   return (await engineNetwork(call, reference)).isMissing ? name : undefined;
 }
 
@@ -246,7 +252,15 @@ async function isClusters(call: ApiCall, name: string): Promise<boolean> {
   if (call.context.backend.status().state !== "active") return false;
   if ((await localNetwork(call, name)) !== undefined) return true;
   const { isMissing, described } = await engineNetwork(call, name);
-  return isMissing ? isKnown(call, name) : isPlaceholder(described);
+  if (isMissing) return isKnown(call, name);
+  // A worker does not know all names, so it asks the managers before it accepts a short beginning of an ID.
+  const isWorker = call.context.backend.manager() === undefined;
+  return isPlaceholder(described) || (isWorker && isOwnByShortID(described, name));
+}
+
+function isOwnByShortID(network: DockerNetwork, reference: string): boolean {
+  const isByID = network.Name !== reference && network.Id.startsWith(reference);
+  return isByID && reference.length < SHORT_ID_LENGTH && !isPlaceholder(network);
 }
 
 /** Whether the managers may know the network. A worker finds out when it asks for an address. */

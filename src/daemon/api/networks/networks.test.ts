@@ -244,6 +244,19 @@ describe("networks of the cluster", () => {
     );
   });
 
+  it("are not found, by events or a removal, through a name that begins their ID", async () => {
+    const name = (await make("lan")).slice(0, 4);
+    const url = encodeURI(`/events?since=1&filters={"network":["${name}"]}`);
+    api.engine.server.prependListener("request", (request) => {
+      if (request.url?.startsWith("/events"))
+        api.engine.answers.set(`GET ${request.url}`, [200, ""]);
+    });
+    assert.match((await ask(api.host, url)).text, /"lan"/);
+    await api.put(makeService({ name }));
+    assert.equal((await ask(api.host, url)).text, "");
+    assert.equal((await send("DELETE", `/networks/${name}`))[0], 404);
+  });
+
   it("are listed on a worker if it uses them, with the cluster's IDs", async () => {
     const id = await make("lan");
     const behind = { Name: "lan", Id: "e1", Driver: "weft", Scope: "local" };

@@ -95,13 +95,13 @@ export async function inspectNetwork(call: ApiCall): Promise<Answer> {
 
 /**
  * Throws NotFoundError for the placeholder of a removed network. The placeholder exists until its last container is
- * gone.
+ * gone. It also throws if the Engine would take a name for the beginning of an ID.
  */
 async function checkNotBehind(call: ApiCall): Promise<void> {
   if (call.context.backend.manager() === undefined) return;
   const name = param(call, "id");
-  const { described } = await engineNetwork(call, name);
-  if (isPlaceholder(described)) throw new NotFoundError(`network ${name} not found`);
+  const { described, isMistaken } = await engineNetwork(call, name);
+  if (isMistaken || isPlaceholder(described)) throw new NotFoundError(`network ${name} not found`);
 }
 
 /** Describes a network with the containers of this host, and with `verbose` with its services. */
@@ -336,7 +336,8 @@ async function clusterNetwork(call: ApiCall): Promise<Network | undefined> {
   const reference = param(call, "id");
   let network: Network;
   try {
-    network = findNetworkAmong(call.context.backend.networks(), reference);
+    const { backend } = call.context;
+    network = findNetworkAmong(backend.networks(), reference, backend.manager()?.store.view());
   } catch (error) {
     if (error instanceof NotFoundError) return undefined;
     throw error;

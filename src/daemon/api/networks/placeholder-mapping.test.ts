@@ -120,7 +120,9 @@ describe("a container on the cluster's networks", () => {
       [LAN, [LAN, "lan"]],
       ["c1u5", ["c1u5", "lan"]],
       ["0w0", ["0w0"]],
+      ["c1", ["c1"]],
     ];
+    await api.backend.store.update((tx) => tx.put("network", makeOverlay({ id: "x", name: "c1" })));
     for (const [value, network] of asked) {
       const there = filtered("/containers/json?all=1&", { label: ["a"], network });
       api.engine.answers.set(`GET ${there}`, [200, JSON.stringify(local)]);

@@ -114,7 +114,9 @@ function named(networks: readonly Network[], name: string): Network | undefined 
 export function localValues(networks: readonly Network[], filters: Filters): readonly string[] {
   const values = filters.get("network");
   const meant = networks.filter(({ id }) =>
-    values.some((value) => value !== "" && id.startsWith(value)),
+    values.some(
+      (value) => value !== "" && id.startsWith(value) && named(networks, value) === undefined,
+    ),
   );
   return [...new Set([...values, ...meant.map(({ spec }) => spec.name)])];
 }

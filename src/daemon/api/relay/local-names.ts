@@ -1,15 +1,30 @@
 /** Finds the objects of this host that have the name of a task or service. They come first. */
 import { recordOf } from "../../../base/data/decode.ts";
+import { NotFoundError } from "../../../base/errors.ts";
+import { isName } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import { type EngineProxy, jsonOf } from "../engine/engine-proxy.ts";
+import { unversioned } from "../server/router.ts";
 
 /** A shorter name matches the beginning of an ID by chance: `db` does so for one container in 256. */
-const SHORT_ID_LENGTH = 12;
+export const SHORT_ID_LENGTH = 12;
 
 export async function isLocalContainer(engine: EngineProxy, name: string): Promise<boolean> {
   const container = await described(engine, `/containers/${encodeURIComponent(name)}/json`);
   if (container === undefined) return false;
   return container["Name"] === `/${name}` || name.length >= SHORT_ID_LENGTH;
+}
+
+/** Refuses a request for a container, if the Engine could only take a name in the cluster for the beginning of an ID. */
+export async function refuseNameAsID(
+  engine: EngineProxy,
+  snapshot: Snapshot,
+  url: string,
+): Promise<void> {
+  const name = /^\/containers\/([0-9a-f]+)(?:[/?]|$)/.exec(unversioned(url).path)?.[1];
+  if (name === undefined || name.length >= SHORT_ID_LENGTH || !isName(snapshot, name)) return;
+  if (!(await isLocalContainer(engine, name)))
+    throw new NotFoundError(`No such container: ${name}`);
 }
 
 /** The kind of object that `docker inspect` shows for this name before it looks for a service. */

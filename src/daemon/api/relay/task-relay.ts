@@ -17,7 +17,7 @@ import { readBody, sendError, sendJson } from "../request/http.ts";
 import { encodeService, withDefaults } from "../services/service-view.ts";
 import { describeTask } from "../services/tasks.ts";
 import { clientOf, programOf } from "./exec-record.ts";
-import { isLocalContainer, namesakeOf } from "./local-names.ts";
+import { isLocalContainer, namesakeOf, refuseNameAsID } from "./local-names.ts";
 import { type Operation, operationOf, urlOf } from "./operations.ts";
 import { askOver, forwardOver, spliceOver, type TaskAnswer } from "./task-client.ts";
 import { lookUp, type Named, readyTasks } from "./task-lookup.ts";
@@ -55,11 +55,16 @@ export class TaskRelay {
   /** Resolves with false if the request is not for a task. Never rejects. */
   async answer(request: IncomingMessage, response: ServerResponse): Promise<boolean> {
     const operation = operationOf(request);
-    const snapshot = operation && this.#context.backend.manager()?.store.view();
-    if (operation === undefined || snapshot === undefined) return false;
-    const exchange = { request, response, operation, snapshot };
+    const snapshot = this.#context.backend.manager()?.store.view();
+    if (snapshot === undefined) return false;
     try {
-      return await (operation.isOfExec ? this.#forExec(exchange) : this.#forContainer(exchange));
+      if (operation !== undefined) {
+        const exchange = { request, response, operation, snapshot };
+        if (await (operation.isOfExec ? this.#forExec(exchange) : this.#forContainer(exchange)))
+          return true;
+      }
+      await refuseNameAsID(this.#context.engine, snapshot, request.url ?? "");
+      return false;
     } catch (error) {
       sendError(response, error);
       return true;

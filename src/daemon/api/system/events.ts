@@ -1,6 +1,8 @@
 /** `/events`: the Engine's events and the cluster's in one stream. */
 import { Transform, type TransformCallback } from "node:stream";
 import { pipeline } from "node:stream/promises";
+import { isName } from "../../../manager/store/queries/finders.ts";
+import type { Snapshot } from "../../../manager/store/store.ts";
 import { WEFT_DRIVER } from "../engine/engine-networks.ts";
 import { withLocalNetworks } from "../networks/containers.ts";
 import { PlaceholderMapping } from "../networks/placeholder-mapping.ts";
@@ -39,7 +41,7 @@ export async function streamEvents(call: ApiCall): Promise<Answer> {
   const type = streamTypeOf(call.request.headers.accept);
   call.response.writeHead(200, { "Content-Type": type });
   call.response.flushHeaders();
-  const matches = matcherOf(call.query);
+  const matches = matcherOf(call);
   const isOfThePast = Boolean(call.query.get("since") || call.query.get("until"));
   const past = isOfThePast ? events.remembered().filter(matches) : [];
   const pastUntil = (timeNano = Number.POSITIVE_INFINITY) => {
@@ -136,7 +138,7 @@ function rewriterOf(
   };
 }
 
-function matcherOf(query: URLSearchParams): (event: ClusterEvent) => boolean {
+function matcherOf({ query, context }: ApiCall): (event: ClusterEvent) => boolean {
   const filters = new Filters(readFilters(query));
   const since = Number(query.get("since") ?? 0);
   const until = Number(query.get("until") || Number.POSITIVE_INFINITY);
@@ -150,15 +152,23 @@ function matcherOf(query: URLSearchParams): (event: ClusterEvent) => boolean {
       filters.some("event", (action) => action === event.Action) &&
       filters.labels("label", event.Actor.Attributes) &&
       ["service", "node", "network", "secret", "config"].every((type) =>
-        isAbout(event, type, filters),
+        isAbout(event, type, filters, context.backend.manager()?.store.view()),
       )
     );
   };
 }
 
 /** A filter by service matches the service's events by ID, name or prefix of the ID. */
-function isAbout(event: ClusterEvent, type: string, filters: Filters): boolean {
+function isAbout(
+  event: ClusterEvent,
+  type: string,
+  filters: Filters,
+  snapshot: Snapshot | undefined,
+): boolean {
   if (filters.get(type).length === 0) return true;
   const { ID, Attributes } = event.Actor;
-  return event.Type === type && filters.prefix(type, [ID, Attributes["name"] ?? ""]);
+  const matches = (value: string) =>
+    Attributes["name"]?.startsWith(value) === true ||
+    (ID.startsWith(value) && !isName(snapshot, value));
+  return event.Type === type && filters.some(type, matches);
 }

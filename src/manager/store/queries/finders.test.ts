@@ -12,6 +12,9 @@ await store.update((tx) => {
   tx.put("service", makeService({ id: "web999", name: "api" }));
   tx.put("node", makeNode({ id: "n1", hostname: "alpha" }));
   tx.put("node", makeNode({ id: "n2", hostname: "alpha" }));
+  const labels = { "com.docker.stack.namespace": "alp" };
+  tx.put("service", makeService({ id: "alpha777", name: "alp_db", spec: { labels } }));
+  tx.put("node", makeNode({ id: "api888", hostname: "beta" }));
   tx.put("task", makeTask({ id: "t1", slot: 3 }));
 });
 const snapshot = store.view();
@@ -22,6 +25,14 @@ test("an object is found by full ID, by name without case, then by unique ID pre
   assert.equal(findService(snapshot, "abc1").id, "abc222", "a name wins over an id prefix");
   assert.equal(findService(snapshot, "abc2").id, "abc222");
   assert.equal(findTask(snapshot, "web.3.t1").id, "t1");
+});
+
+test("the name of another kind of object is no beginning of an ID", () => {
+  for (const name of ["alpha", "alp"])
+    assert.throws(() => findService(snapshot, name), /not found/);
+  assert.throws(() => findNode(snapshot, "api"), /not found/);
+  assert.equal(findService(snapshot, "al").id, "alpha777");
+  assert.equal(findNode(snapshot, "api8").id, "api888");
 });
 
 test("an ambiguous or unknown reference is refused with Docker's text", () => {

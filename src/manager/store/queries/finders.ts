@@ -1,6 +1,6 @@
 /**
  * Finds objects as Docker does: by full ID, then by full name without case, then by ID prefix. An ambiguous prefix is
- * refused.
+ * refused. Unlike in Docker, the name of any other object is no prefix.
  */
 import { InvalidParameterError, NotFoundError } from "../../../base/errors.ts";
 import type {
@@ -12,7 +12,9 @@ import type {
   Task,
   Volume,
 } from "../../../shared/cluster/objects.ts";
+import { stackOf } from "../../../shared/cluster/services/start-order.ts";
 import { taskName } from "../../../shared/cluster/tasks/task-names.ts";
+import { hasVolume } from "../../../shared/cluster/volumes/local-volumes.ts";
 import { isAcmeRecord } from "../records/acme-records.ts";
 import type { Kind, ObjectsByKind, Snapshot } from "../store.ts";
 import { isListed } from "./payload-versions.ts";
@@ -33,14 +35,18 @@ export function findTask(snapshot: Snapshot, reference: string): Task {
 }
 
 export function findNetwork(snapshot: Snapshot, reference: string): Network {
-  return findNetworkAmong(snapshot.list("network"), reference);
+  return find(snapshot, "network", reference, (network) => [network.spec.name]);
 }
 
 /** For a node that knows only some of the networks. */
-export function findNetworkAmong(networks: readonly Network[], reference: string): Network {
+export function findNetworkAmong(
+  networks: readonly Network[],
+  reference: string,
+  snapshot: Snapshot | undefined,
+): Network {
   return (
     networks.find(({ id }) => id === reference) ??
-    findAmong("network", networks, reference, (network) => [network.spec.name])
+    findAmong("network", networks, reference, (network) => [network.spec.name], snapshot)
   );
 }
 
@@ -53,7 +59,7 @@ export function findPayload<K extends PayloadKind>(
   const found = snapshot.get(kind, reference);
   if (found !== undefined && !isAcmeRecord(found)) return found;
   const current = snapshot.list(kind).filter((payload) => isListed(payload));
-  return findAmong<ObjectsByKind[K]>(kind, current, reference, ({ spec }) => [spec.name]);
+  return findAmong<ObjectsByKind[K]>(kind, current, reference, ({ spec }) => [spec.name], snapshot);
 }
 
 export function findVolume(snapshot: Snapshot, reference: string): Volume {
@@ -76,21 +82,42 @@ function find<K extends Exclude<Kind, "cluster">>(
   reference: string,
   namesOf: (object: ObjectsByKind[K]) => readonly string[],
 ): ObjectsByKind[K] {
-  return snapshot.get(kind, reference) ?? findAmong(kind, snapshot.list(kind), reference, namesOf);
+  return (
+    snapshot.get(kind, reference) ??
+    findAmong(kind, snapshot.list(kind), reference, namesOf, snapshot)
+  );
 }
 
+/** Whether anything in the cluster has this name. A short name such as `db` begins some ID by chance. */
+export function isName(snapshot: Snapshot | undefined, text: string): boolean {
+  if (snapshot === undefined) return false;
+  const kinds = ["service", "node", "network", "secret", "config", "volume"] as const;
+  return (
+    kinds.some((kind) => snapshot.list(kind).some(({ spec }) => spec.name === text)) ||
+    snapshot.list("service").some(({ spec }) => stackOf(spec) === text) ||
+    snapshot
+      .list("node")
+      .some((node) => node.description?.hostname === text || hasVolume(node, text) === true)
+  );
+}
+
+/** A worker has no snapshot, and knows only the names of `objects`. */
 export function findAmong<Found extends { readonly id: string }>(
   kind: Kind,
   objects: readonly Found[],
   reference: string,
   namesOf: (object: Found) => readonly string[],
+  snapshot?: Snapshot,
 ): Found {
   if (reference === "") throw new NotFoundError(`${kind} ${reference} not found`);
   const wanted = reference.toLowerCase();
   const named = objects.filter((object) =>
     namesOf(object).some((name) => name.toLowerCase() === wanted),
   );
-  const matches = named.length > 0 ? named : objects.filter(({ id }) => id.startsWith(reference));
+  const matches =
+    named.length > 0 || isName(snapshot, reference)
+      ? named
+      : objects.filter(({ id }) => id.startsWith(reference));
   const [match] = matches;
   if (match === undefined) throw new NotFoundError(`${kind} ${reference} not found`);
   if (matches.length > 1) {
