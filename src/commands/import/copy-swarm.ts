@@ -69,9 +69,9 @@ export async function copySwarm(
     if (here !== undefined) ids.set(row.oldID, "ID" in here ? here.ID : here.Id);
     if (row.action === "keep") onRow(row);
     else if (row.action === "refuse") refuse(row);
-    else if (!isRead(row)) await make(row, row.body);
+    else if (!isStoredSecret(row)) await make(row, row.body);
   }
-  const secrets = plan.filter((row) => row.action === "make" && isRead(row));
+  const secrets = plan.filter((row) => row.action === "make" && isStoredSecret(row));
   for await (const [row, data] of readSecrets(secrets))
     await make(row, { ...row.body, Data: data });
   for (const row of plan.filter(({ kind }) => kind === "service")) {
@@ -83,7 +83,7 @@ export async function copySwarm(
 }
 
 /** Whether the object is a secret whose data the Swarm has. A driver's secret has no data. */
-function isRead({ kind, body }: CopyRow): boolean {
+function isStoredSecret({ kind, body }: CopyRow): boolean {
   return kind === "secret" && body["Driver"] === undefined;
 }
 

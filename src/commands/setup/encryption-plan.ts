@@ -32,7 +32,7 @@ const UNENCRYPTED =
 /** An existing cluster changes only if the user asks for it. */
 export function planEncryption(init: EncryptionCase): EncryptionPlan {
   const { asked, manager, version, isNewCluster, addresses, hosts } = init;
-  const isExposed = isNewCluster && !addresses.every(isPrivateAddress);
+  const isNewAndPublic = isNewCluster && !addresses.every(isPrivateAddress);
   const hasSetting = compareVersions(releaseOf(version), FIRST_WITH_SETTING) >= 0;
   const unable = hosts.filter(({ wireGuardPackage }) => wireGuardPackage !== "").map(lackOf);
   if (asked === "on" && !hasSetting)
@@ -40,12 +40,12 @@ export function planEncryption(init: EncryptionCase): EncryptionPlan {
   if (asked === "off" || !hasSetting)
     return {
       ...(manager.isEncryptionOn ? { choice: "off" } : {}),
-      remarks: isExposed ? [UNENCRYPTED] : [],
+      remarks: isNewAndPublic ? [UNENCRYPTED] : [],
     };
   // A host without WireGuard could not forward the clients of published ports.
   if (manager.isEncryptionOn) return { refusals: unable };
   if (asked === "on") return { choice: "on", refusals: unable };
-  if (!isExposed) return {};
+  if (!isNewAndPublic) return {};
   if (unable.length === 0) return { choice: "on" };
   const later = "When all hosts have WireGuard, run 'weft encryption on' before you deploy";
   return { remarks: [...unable, UNENCRYPTED, later] };
