@@ -119,14 +119,12 @@ it("beside an encrypted ingress network, the steps name only the users of unencr
   ]);
 });
 
-it("is refused beside a node without WireGuard, and beside a manager that would ignore it", async () => {
+it("is refused beside a node without WireGuard", async () => {
   const refusal = async () => (await api.refusal("/weft/encryption/on", POST))[1];
   await addNode("n2", "10.0.0.2", {
     encryption: { keys: [], sendsWith: 0, problem: "has no WireGuard" },
   });
   assert.match(await refusal(), /n2 has no WireGuard/);
-  await addNode("n2", "10.0.0.2", { features: ["volume-policy"] });
-  assert.match(await refusal(), /upgrade Weft on n2 first/);
   await create("later");
   assert.equal(encrypted(), "");
 });

@@ -1,12 +1,10 @@
 /** The cluster's setting that encrypts the ingress network and all new overlay networks. */
 
 import { defined } from "../../../../base/data/defined.ts";
-import { ConflictError } from "../../../../base/errors.ts";
 import {
   exposureOf,
   stepsToEncrypt,
 } from "../../../../manager/causes/traffic/encryption-causes.ts";
-import { namesOf } from "../../../../manager/causes/words.ts";
 import {
   encryptsNewNetworks,
   hasEncryption,
@@ -16,7 +14,6 @@ import {
 } from "../../../../manager/store/queries/encryption.ts";
 import { findIngressNetwork } from "../../../../manager/store/queries/finders.ts";
 import type { Snapshot, Transaction } from "../../../../manager/store/store.ts";
-import { ENCRYPTION_SETTING } from "../../../../shared/cluster/nodes/node-features.ts";
 import type { Network } from "../../../../shared/cluster/objects.ts";
 import { refuseUnencryptedNodes } from "../../networks/network-writes.ts";
 import type { Answer, ApiCall } from "../../request/call.ts";
@@ -50,7 +47,6 @@ export function encryptionSettingOf(snapshot: Snapshot): EncryptionSettingAnswer
 
 export async function postEncryptionOn({ context }: ApiCall): Promise<Answer> {
   return await requireManager(context).store.update((tx) => {
-    refuseOldManagers(tx);
     refuseUnencryptedNodes(tx);
     for (const cluster of tx.list("cluster"))
       tx.put("cluster", { ...cluster, encryptsNewNetworks: true });
@@ -74,15 +70,4 @@ function encryptIngress(tx: Transaction): void {
   const { services, attachments } = obstaclesToEncryption(tx, [ingress]);
   if (services.length === 0 && attachments.length === 0)
     tx.put("network", withClusterEncryption(tx, ingress));
-}
-
-function refuseOldManagers(tx: Transaction): void {
-  const old = tx
-    .list("node")
-    .filter(({ spec }) => spec.role === "manager")
-    .filter(({ description }) => description?.features?.includes(ENCRYPTION_SETTING) === false);
-  if (old.length === 0) return;
-  throw new ConflictError(
-    `upgrade Weft on ${namesOf(old)} first: an earlier version creates unencrypted networks when it leads`,
-  );
 }
