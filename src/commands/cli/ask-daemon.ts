@@ -4,6 +4,7 @@ import type { IncomingMessage } from "node:http";
 import { text } from "node:stream/consumers";
 import { NotFoundError, UnavailableError } from "../../base/errors.ts";
 import { request } from "../../base/net/node-http.ts";
+import { withoutRpcWords } from "../../base/text/rpc-words.ts";
 import { WARNING_HEADER } from "../../shared/cluster/nodes/manager-warning.ts";
 import { UsageError } from "./usage-error.ts";
 import { warnOnce } from "./warn-once.ts";
@@ -64,7 +65,8 @@ export function socketPathOf(host: string): string {
 
 function refusalOf(status: number, body: string): Error {
   const message = (JSON.parse(body) as { readonly message?: unknown } | null)?.message;
-  const reason = typeof message === "string" ? message : `status ${status}: ${body}`;
+  const reason =
+    typeof message === "string" ? withoutRpcWords(message) : `status ${status}: ${body}`;
   if (status === 404) return new NotFoundError(reason);
   return status === 400 ? new UsageError(reason) : new UnavailableError(reason);
 }

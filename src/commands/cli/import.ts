@@ -1,7 +1,9 @@
 /** `weft import`: moves a Docker Swarm to Weft, in three steps. */
+
 import { join } from "node:path";
 import { systemClock } from "../../base/clock.ts";
 import { createLogger } from "../../base/logger.ts";
+import { withoutRpcWords } from "../../base/text/rpc-words.ts";
 import { askDaemon } from "./ask-daemon.ts";
 import type { Command } from "./command.ts";
 import { DAEMON_HOST_OPTION } from "./options/common-options.ts";
@@ -93,7 +95,7 @@ export const importCommand: Command = {
     const context = {
       clock: systemClock,
       signal: abort.signal,
-      print: (line: string) => void process.stdout.write(`${line}\n`),
+      print: (line: string) => void process.stdout.write(`${withoutRpcWords(line)}\n`),
     };
     if (action === "copy" && first !== undefined && names.length === 1) {
       const { copyStep } = await import("../import/copy-step.ts");

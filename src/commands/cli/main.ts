@@ -6,6 +6,7 @@ import { keepProcessAlive } from "../../base/clock.ts";
 import { explainedFailure, fileFailure } from "../../base/disk/files.ts";
 import { messageOf } from "../../base/errors.ts";
 import { installation } from "../../base/installation.ts";
+import { withoutRpcWords } from "../../base/text/rpc-words.ts";
 import { closest } from "../../base/text/typos.ts";
 import type { Command } from "./command.ts";
 import { COMMANDS, loadCommands } from "./commands.ts";
@@ -69,7 +70,9 @@ async function runCommand(name: string, words: readonly string[]): Promise<numbe
   } catch (error) {
     if (error instanceof AssertionFault) throw error;
     const hint = error instanceof UsageError ? `\nSee 'weft ${name} --help'` : "";
-    process.stderr.write(`weft ${name}: ${messageOf(explainedFailure(error))}${hint}\n`);
+    process.stderr.write(
+      `weft ${name}: ${withoutRpcWords(messageOf(explainedFailure(error)))}${hint}\n`,
+    );
     return error instanceof UsageError ? 2 : 1;
   }
 }

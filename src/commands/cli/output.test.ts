@@ -78,3 +78,12 @@ test("a command warns of a flag without effect, and does its work", async () => 
   assert.equal(stderr, "weft: warning: --format has no effect in 'weft acme retry'\n");
   assert.deepEqual([status, asked], [0, ["POST /weft/acme/retry"]]);
 });
+
+test("a refusal is printed without the words of gRPC", async () => {
+  const message =
+    'n2: rpc error: code = Unavailable desc = connection error: desc = "transport: Error while dialing refused"';
+  const { stderr } = await shell("weft encryption on", (_request, response) => {
+    response.writeHead(503).end(JSON.stringify({ message }));
+  });
+  assert.equal(stderr, "weft encryption: n2: refused\n");
+});

@@ -1,7 +1,9 @@
 /** `weft config set` and `weft secret set` */
+
 import { createReadStream } from "node:fs";
 import { fileFailure } from "../../base/disk/files.ts";
 import { InvalidParameterError } from "../../base/errors.ts";
+import { withoutRpcWords } from "../../base/text/rpc-words.ts";
 import type { SetPayloadAnswer } from "../../daemon/api/weft/services/set-payload-answer.ts";
 import { PAYLOAD_BYTES_MAX, type PayloadKind } from "../../shared/cluster/objects.ts";
 import { askDaemon } from "./ask-daemon.ts";
@@ -60,7 +62,9 @@ async function run(kind: PayloadKind, words: readonly string[]): Promise<number>
   process.stdout.write(`${kind} ${name} ${answer.Result}\n`);
   for (const service of answer.Updated) process.stdout.write(`updating service ${service}\n`);
   for (const { Name, Message } of answer.Refused) {
-    process.stderr.write(`weft ${kind}: service ${Name} keeps the old version: ${Message}\n`);
+    process.stderr.write(
+      `weft ${kind}: service ${Name} keeps the old version: ${withoutRpcWords(Message)}\n`,
+    );
   }
   return answer.Refused.length === 0 ? 0 : 1;
 }

@@ -4,6 +4,7 @@
  */
 
 import { hostOf } from "../../base/net/host-port.ts";
+import { withoutRpcWords } from "../../base/text/rpc-words.ts";
 import type { OverlaySubnet } from "../../shared/cluster/networks/hidden-routes.ts";
 import { decodeNetworks } from "../../shared/docker/engine-objects.ts";
 import {
@@ -46,7 +47,7 @@ export async function readMember(ask: AskDaemon): Promise<MemberFacts | undefine
   return {
     state: swarm.LocalNodeState || "inactive",
     isManager: swarm.ControlAvailable,
-    error: swarm.Error,
+    error: withoutRpcWords(swarm.Error),
     warnings: swarm.ManagerWarnings.map(({ Problem, Fix }) => ({ problem: Problem, fix: Fix })),
     address: swarm.NodeAddr,
     managers: swarm.RemoteManagers.flatMap(({ Addr }) => Addr ?? []),

@@ -1,7 +1,9 @@
 /** The course of `weft setup`: survey the hosts, plan, take the steps, and ask the doctor. */
+
 import { assert } from "../../base/assert.ts";
 import { ConflictError, messageOf, UnavailableError } from "../../base/errors.ts";
 import { API_SOCKET } from "../../base/net/engine-socket.ts";
+import { withoutRpcWords } from "../../base/text/rpc-words.ts";
 import type { Finding } from "../doctor/finding.ts";
 import { CLUSTER_PORTS, closedPortsOf, openingAdvice } from "./closed-ports.ts";
 import type { PackageSource } from "./packages.ts";
@@ -134,7 +136,7 @@ function printFor(
 }
 
 function failureOf({ destination }: RemoteHost, error: unknown): string {
-  return `${destination}: ${messageOf(error).replaceAll("\n", "\n    ")}`;
+  return `${destination}: ${withoutRpcWords(messageOf(error)).replaceAll("\n", "\n    ")}`;
 }
 
 function refusal(problems: readonly string[]): Error {
