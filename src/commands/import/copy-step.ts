@@ -4,12 +4,14 @@ import { type Json, recordOf } from "../../base/data/decode.ts";
 import { jsonInParts } from "../../base/data/large-json.ts";
 import { writeUserFile } from "../../base/disk/user-files.ts";
 import { ConflictError, InvalidParameterError } from "../../base/errors.ts";
+import { hostOf } from "../../base/net/host-port.ts";
 import { expectedNodeLabel } from "../../manager/store/records/expected-nodes.ts";
 import type { EngineClient } from "../../node/engine/docker/engine-client.ts";
 import { STAY_ADVICE } from "../../shared/cluster/volumes/local-volumes.ts";
 import { decodeSwarm, type SwarmSecret } from "../../shared/docker/swarm-objects.ts";
 import { COPIED_LABEL } from "./copied-mark.ts";
 import { localVolumes } from "./copied-service.ts";
+import { applyEncryption, encryptionStep, readEncrypted } from "./copy-encryption.ts";
 import {
   type CopyRow,
   copyPlan,
@@ -19,6 +21,7 @@ import {
   registriesOf,
 } from "./copy-plan.ts";
 import { copySwarm, readExisting } from "./copy-swarm.ts";
+import { managerAddress } from "./host-step.ts";
 import { keepAtHome } from "./keep-at-home.ts";
 import { readSecrets } from "./secret-reader.ts";
 import { type StepContext, weftClient } from "./step-context.ts";
@@ -61,6 +64,17 @@ export async function copyStep(
     const hasCluster = !options["dry-run"] || (await isMember(weft));
     const existing = hasCluster ? await readExisting(weft) : NOTHING;
     const plan = copyPlan(swarm, existing, { only: options.only, isHeld: !options.run });
+    const advertised = options["advertise-addr"];
+    const encryption = encryptionStep({
+      swarm,
+      existing,
+      encrypted: hasCluster ? await readEncrypted(weft) : [],
+      addresses: hasCluster
+        ? (await readNodes(weft)).map(({ Status }) => Status.Addr)
+        : [hostOf(managerAddress(advertised ?? ""))],
+      isNewCluster: !hasCluster || advertised !== undefined,
+    });
+    context.print(options["dry-run"] ? encryption.line : await applyEncryption(encryption, weft));
     if (options["dry-run"]) return printPlan(plan, swarm, context.print);
     const refused = await copySwarm(plan, {
       weft,
