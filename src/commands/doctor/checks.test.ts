@@ -23,6 +23,8 @@ const mesh: MeshFacts = {
   tunnelPort: 4789,
   uplinkMTU: 1500,
   tunnelUp: true,
+  isEncrypted: false,
+  changedPortSenders: [],
   hasTable: true,
   placeless: [],
   peers: [peer],
@@ -132,13 +134,13 @@ const silent: PeerFacts = { ...peer, overlay: "10.255.0.9", small: false, full: 
 const PROBLEMS: readonly (readonly [string, HostFacts, "warn" | "fail", RegExp])[] = [
   [
     "a kernel without WireGuard, in a cluster with an encrypted network",
-    { ...well, encryption: { problem: "has no WireGuard in its kernel", silent: [] } },
+    { ...well, encryption: { problem: "has no WireGuard in its kernel", silent: [], keyless: [] } },
     "warn",
     /this host has no WireGuard in its kernel: it runs no task of an encrypted network/,
   ],
   [
     "a node that does not answer through WireGuard",
-    { ...well, encryption: { problem: "", silent: ["192.168.99.101"] } },
+    { ...well, encryption: { problem: "", silent: ["192.168.99.101"], keyless: [] } },
     "fail",
     /packets of encrypted networks to it are lost/,
   ],
@@ -488,4 +490,22 @@ it("blames a rule for ICMP only if a host answers probes and no ping at all", ()
     renderFindings(findingsOf({ ...withPeer({ ...lost, underlaySmall }), ways }));
   assert.match(shown(false), /^warn +peer .*drops the pings/m);
   assert.match(shown(true), /^fail +peer .*4789\/udp is closed/m);
+});
+
+it("a known cause of a dead encrypted tunnel is the only failure, so no firewall is blamed", () => {
+  const peers = [{ ...peer, small: false, full: false, lostPercent: 100 }];
+  const other = [peer.underlay];
+  for (const [given, changedPortSenders, expected] of [
+    [{ problem: "has no WireGuard" }, [], /no tunnel.*modprobe wireguard/],
+    [{ keyless: other }, [], /no current key.*lack WireGuard/],
+    [{ silent: other }, [...other, "203.0.113.9"], /router changes the source ports.*Static Port/],
+  ] as const) {
+    const [first, ...others] = findingsOf({
+      ...well,
+      mesh: { ...mesh, peers, isEncrypted: true, changedPortSenders },
+      encryption: { problem: "", silent: [], keyless: [], ...given },
+    }).filter(({ level }) => level === "fail");
+    assert.match(`${first?.found} ${first?.cure}`, expected);
+    assert.deepEqual(others, []);
+  }
 });

@@ -8,8 +8,8 @@ import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
 import { riskText, STAY_ADVICE } from "../../shared/cluster/volumes/local-volumes.ts";
 import { CLOSED_PORTS } from "../../shared/mesh/gossip-report.ts";
 import { LINK, TABLE, vxlanOverhead } from "../../shared/mesh/kernel-names.ts";
+import { encryptionFindings, withoutExplainedPeers } from "./encryption-checks.ts";
 import type {
-  EncryptionFacts,
   GossipFacts,
   HostFacts,
   ManagerFacts,
@@ -36,8 +36,10 @@ export function clusterFindings(facts: HostFacts): Finding[] {
     ...(facts.gossip === undefined
       ? []
       : [...gossip(facts.gossip, facts.mesh), ...checksums(facts.gossip)]),
-    ...(facts.mesh === undefined ? noMesh(facts) : mesh(facts.mesh, facts)),
-    ...(facts.encryption === undefined ? [] : encryption(facts.encryption, facts.mesh)),
+    ...(facts.mesh === undefined
+      ? noMesh(facts)
+      : mesh(withoutExplainedPeers(facts.mesh, facts.encryption), facts)),
+    ...encryptionFindings(facts),
   ];
 }
 
@@ -171,27 +173,6 @@ function gossip({ problem, peerProblems }: GossipFacts, found: MeshFacts | undef
   const hasDead = peerProblems.some(({ kind }) => kind === "dead");
   const nodes = hasDead ? "the nodes that answer" : "all nodes";
   return findings.length > 0 ? findings : [ok("gossip", `works with ${nodes}`)];
-}
-
-function encryption({ problem, silent }: EncryptionFacts, found: MeshFacts | undefined): Finding[] {
-  if (problem !== "") {
-    return [
-      warn(
-        "encryption",
-        `this host ${problem}: it runs no task of an encrypted network`,
-        "load the module (modprobe wireguard), or install the distribution's full kernel",
-      ),
-    ];
-  }
-  if (silent.length === 0) return [ok("encryption", "keys are exchanged with the other nodes")];
-  const port = `${found?.tunnelPort ?? 4789}/udp`;
-  return silent.map((address) =>
-    fail(
-      `encryption ${address}`,
-      "the node does not answer through WireGuard: packets of encrypted networks to it are lost",
-      `open ${port} in the firewalls of both hosts. A firewall that inspects ${port} must also let WireGuard pass`,
-    ),
-  );
 }
 
 function mesh(found: MeshFacts, facts: HostFacts): Finding[] {

@@ -110,6 +110,10 @@ export interface MeshFacts {
   /** The smallest MTU of the routes to the peers. Undefined when no link of the host has that source address. */
   readonly uplinkMTU: number | undefined;
   readonly tunnelUp: boolean;
+  /** Whether the ingress network is encrypted. */
+  readonly isEncrypted: boolean;
+  /** Addresses whose WireGuard messages arrive from another source port than the one that they were sent from. */
+  readonly changedPortSenders: readonly string[];
   readonly hasTable: boolean;
   /** Published ports, as "8080/tcp", that are limited to addresses which this host does not have. */
   readonly placeless: readonly string[];
@@ -122,6 +126,8 @@ export interface EncryptionFacts {
   readonly problem: string;
   /** Addresses of reachable nodes that have a key and do not answer with it. */
   readonly silent: readonly string[];
+  /** Addresses of reachable nodes that have no key in common with this one. */
+  readonly keyless: readonly string[];
 }
 
 export interface HostFacts {

@@ -30,7 +30,11 @@ export async function probeEncryption(
   const lost = await probeEach(canPing ? inState("encrypted") : [], async (address) =>
     (await answersPing(run, address, { namespace: keyNamespacePath() })) ? [] : [address],
   );
-  return { problem: Problem, silent: [...inState("waiting"), ...lost.flat()] };
+  return {
+    problem: Problem,
+    silent: [...inState("waiting"), ...lost.flat()],
+    keyless: inState("no key"),
+  };
 }
 
 const decodeSetting = decoder(object({ Setting: object({ Warning: text, Steps: text }) }));

@@ -10,6 +10,7 @@ import {
   decodeNetwork,
   hostNetwork,
   type LinkState,
+  sendersWithChangedPort,
   sourceTowards,
   UplinkMTU,
 } from "../../node/datapath/index.ts";
@@ -42,6 +43,8 @@ export async function probeMesh(
     tunnelPort: link.port,
     uplinkMTU,
     tunnelUp: link.up,
+    isEncrypted: link.encrypted === true,
+    changedPortSenders: await sendersWithChangedPort(nft),
     hasTable: await hasTable(nft),
     placeless: await portsWithoutAddress(nft, [...owners.keys()]),
     peers: canPing ? await probeEach(peers, (peer) => probePeer(run, peer, sizes)) : [],

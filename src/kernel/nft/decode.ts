@@ -67,7 +67,7 @@ function decodeSet(set: ListedSet, kind: ElementSet["kind"]): ElementSet {
 }
 
 /** A key or value in Weft's spelling: "tcp . 8080", "10.255.0.9", "2", "goto tcp_8080". */
-function spell(value: unknown): string {
+export function spell(value: unknown): string {
   if (typeof value === "string" || typeof value === "number") return `${value}`;
   const { success, output } = v.safeParse(compound, value);
   if (!success) throw new SystemError(`cannot read nft's listing: ${JSON.stringify(value)}`);

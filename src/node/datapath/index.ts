@@ -22,6 +22,7 @@ export {
 } from "./desired/publish-interfaces.ts";
 export { TCP_TIMEOUTS_S } from "./desired/rules/balance.ts";
 export type { AppliedKeys, OwnKeys } from "./encryption/encrypted-tunnels.ts";
+export { sendersWithChangedPort } from "./encryption/shared-port.ts";
 export type { EncryptionView } from "./encryption/wanted-keys.ts";
 export { dropsWithoutEngine, forwardLacks } from "./firewalls/accept-rules.ts";
 export { isClosedToAll } from "./firewalls/closed-input.ts";

@@ -15,6 +15,7 @@ import { MSG_DONTWAIT, SOCK_CLOEXEC, SOCK_RAW } from "../../../src/kernel/system
 import { keyNamespacePath } from "../../../src/node/datapath/desired/encrypted-underlay.ts";
 import { EncryptedTunnels } from "../../../src/node/datapath/encryption/encrypted-tunnels.ts";
 import { openKeyKernel } from "../../../src/node/datapath/encryption/key-kernel.ts";
+import { sendersWithChangedPort } from "../../../src/node/datapath/encryption/shared-port.ts";
 import { hostNetwork } from "../../../src/node/datapath/host/host-network.ts";
 import { desiredLinks } from "../../../src/node/datapath/overlay/desired-links.ts";
 import { overlayChanges } from "../../../src/node/datapath/overlay/overlay-command.ts";
@@ -137,6 +138,7 @@ interface Request {
     | "network"
     | "keys"
     | "audit"
+    | "changed ports"
     | "reset"
     | "capture"
     | "ping"
@@ -170,6 +172,8 @@ async function answer(request: Request): Promise<unknown> {
       return await sandboxes.apply(new Map([["/run/netns/c", request.virtualIPs ?? []]]));
     case "audit":
       return await tunnels.audit();
+    case "changed ports":
+      return await sendersWithChangedPort(nftIn(undefined));
     case "reset":
       return await tunnels.reset();
     case "capture":

@@ -248,6 +248,28 @@ for (const family of ["IPv4", "IPv6"] as const) {
       assert.equal((await one.ping("-c", "2", "-W", "9")).status, 0);
     });
 
+    it("a router that changes source ports is noted", { skip: without }, async () => {
+      const router = `table inet router { chain out { type filter hook postrouting priority 0;
+        udp dport 4789 udp sport set 20001; }; }`;
+      assert.deepEqual(await one.ask({ call: "changed ports" }), []);
+      await two.ask({ call: "run", argv: ["nft", router] });
+      await two.ping("-c", "1", "-W", "1");
+      await two.ask({ call: "run", argv: ["nft", "delete table inet router"] });
+      assert.deepEqual(await one.ask({ call: "audit" }), []);
+      assert.deepEqual(await one.ask({ call: "changed ports" }), [two.address]);
+    });
+
+    it("a host that follows no change of keys keeps its tunnel, until it is removed", {
+      skip: without,
+    }, async () => {
+      await one.apply(5, two);
+      assert.equal((await two.ping("-c", "1", "-W", "9")).status, 0);
+      await one.ask({ call: "keys", generation: 5 });
+      const before = await one.received();
+      await two.ping("-c", "1", "-W", "1");
+      assert.equal(await one.received(), before);
+    });
+
     // On Linux 5.10, a tunnel over IPv6 keeps a removed namespace's devices until the tunnel is deleted.
     // test/kernel/guest.sh fails if the kernel cannot free them.
     it("nothing stays, whether the keys or the tunnel are removed first", async () => {

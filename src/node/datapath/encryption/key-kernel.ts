@@ -21,7 +21,7 @@ import { encryptionOverhead, keyNamespacePath } from "../desired/encrypted-under
 import { ensureKeyNamespace, hasKeyNamespace, removeKeyNamespace } from "../host/key-namespace.ts";
 import type { Drift } from "../plan/drifts.ts";
 import { driftsOf } from "../plan/drifts.ts";
-import { SHARED_PORT_TABLE, sharedPortRules } from "./shared-port.ts";
+import { PORT_MIN, SHARED_PORT_TABLE, sharedPortRules } from "./shared-port.ts";
 import type { KeyState } from "./wanted-keys.ts";
 
 /** Reads and changes WireGuard's devices, routes and rules in this host's kernel. */
@@ -51,8 +51,6 @@ export interface KeyKernel {
 export type RouteChange = readonly [address: string, generation: number | undefined];
 
 const DEVICE = /^key(\d+)$/;
-/** Above the ports that the kernel gives to other programs. */
-const PORT_MIN = 61_000;
 const PORT_MAX = 65_535;
 /** Attempts to find a port that no other program has. */
 const PORTS_TRIED_MAX = 16;

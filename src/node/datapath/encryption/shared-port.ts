@@ -4,10 +4,25 @@
  * So WireGuard listens on another one, and its messages are rewritten after the host's firewall has accepted them.
  */
 
-import { baseChain, chain, type Ruleset } from "../../../kernel/nft/ruleset.ts";
+import { spell } from "../../../kernel/nft/decode.ts";
+import { decodeListing } from "../../../kernel/nft/listing.ts";
+import type { Nft } from "../../../kernel/nft/nft.ts";
+import { baseChain, chain, type Ruleset, setOf } from "../../../kernel/nft/ruleset.ts";
 import { PRIORITY } from "../desired/rules/priorities.ts";
 
 export const SHARED_PORT_TABLE = "inet weft_encrypted";
+
+/** The lowest port of a device. It is above the ports that the kernel gives to other programs. */
+export const PORT_MIN = 61_000;
+
+/** A sender is noted for longer than the pause between two handshakes. A full set notes no further ones. */
+const NOTE_BOUNDS = "flags dynamic,timeout; timeout 3m; size 4096";
+
+/** Notes the senders whose source port a router has changed. `toDevice` needs that port, so the doctor names them. */
+const NOTE_RULES = [
+  `udp sport < ${PORT_MIN} update @changed_port { ip saddr }`,
+  `udp sport < ${PORT_MIN} update @changed_port6 { ip6 saddr }`,
+];
 
 /** After the host's own rules for received packets. */
 const AFTER_FIREWALL = 300;
@@ -18,12 +33,22 @@ export function sharedPortRules(port: number, listening: readonly number[]): Rul
   const messages = [1, 2, 3, 4].map((type) => `0x0${type}000000`).join(", ");
   const isWireGuard = `udp dport ${port} @th,64,32 { ${messages} }`;
   const chains = new Map([
-    ["to_device", chain(listening.map((own) => toDevice(port, own)))],
+    ["to_device", chain([...NOTE_RULES, ...listening.map((own) => toDevice(port, own))])],
     ["raw_prerouting", baseChain("filter", "prerouting", PRIORITY.raw, [`${isWireGuard} notrack`])],
     ["raw_output", baseChain("filter", "output", PRIORITY.raw, [`${isWireGuard} notrack`])],
     ["received", baseChain("filter", "input", AFTER_FIREWALL, [`${isWireGuard} goto to_device`])],
   ]);
-  return new Map([[SHARED_PORT_TABLE, { chains, sets: new Map() }]]);
+  const sets = new Map([
+    ["changed_port", setOf(`type ipv4_addr; ${NOTE_BOUNDS}`, [])],
+    ["changed_port6", setOf(`type ipv6_addr; ${NOTE_BOUNDS}`, [])],
+  ]);
+  return new Map([[SHARED_PORT_TABLE, { chains, sets }]]);
+}
+
+/** The addresses whose recent messages came from a port that no device has. */
+export async function sendersWithChangedPort(nft: Nft): Promise<readonly string[]> {
+  const listing = (await nft.list(`table ${SHARED_PORT_TABLE}`)) ?? [];
+  return decodeListing(listing).flatMap(({ set }) => set?.elem.map(spell) ?? []);
 }
 
 /**
