@@ -332,6 +332,7 @@ export class Dispatcher implements Startable {
       this.#updates.markChange(change);
       if (change.kind === "cluster") this.#onCluster(change);
       if (change.kind === "service") this.images.providers.markDirty();
+      if (change.kind === "network") this.#diagnosis.markDirty();
       if (change.kind !== "node") continue;
       const { object } = change;
       this.#updates.markNode(object.id);

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import { createLogger } from "../../../base/logger.ts";
 import { FakeClock } from "../../../base/testing/fake-clock.ts";
-import { makeNode } from "../../../shared/cluster/testing/factories.ts";
+import { makeNode, makeOverlay } from "../../../shared/cluster/testing/factories.ts";
 import { createMemoryStore } from "../../store/testing/memory-store.ts";
 import { NetworkDiagnosis } from "./network-diagnosis.ts";
 
@@ -171,5 +171,35 @@ test("a node that has never connected gives no other node a closed port", async 
   await store.update((tx) => tx.put("node", joined));
   diagnosis.setProblems("id1", [{ kind: "tunnel", peer: "id4" }]);
   assert.equal(await problemsOf("id1"), undefined);
+  await diagnosis.stop();
+});
+
+test("with an encrypted ingress network, missing keys explain a dead tunnel", async () => {
+  const { store, diagnosis, problemsOf } = await setUp();
+  const encryption = { keys: [], sendsWith: 0, problem: "has no WireGuard" };
+  await store.update((tx) => {
+    const [unable = assert.fail(), away = assert.fail()] = ["id2", "id3"].map((id) =>
+      tx.get("node", id),
+    );
+    tx.put("node", {
+      ...unable,
+      description: { ...(unable.description ?? assert.fail()), encryption },
+    });
+    tx.put("node", { ...away, status: { ...away.status, state: "unknown", lostTasks: [] } });
+  });
+  diagnosis.setProblems(
+    "id1",
+    ["id2", "id3"].map((peer) => ({ kind: "tunnel", peer })),
+  );
+  diagnosis.setProblems("id2", [{ kind: "tunnel", peer: "id1" }]);
+  assert.match(String(await problemsOf("id1")), /udp is closed/);
+  const spec = { ingress: true, driverOptions: { encrypted: "" } };
+  await store.update((tx) => tx.put("network", makeOverlay({ id: "ingress", spec })));
+  diagnosis.markDirty();
+  assert.equal(await problemsOf("id1"), undefined);
+  assert.deepEqual(await problemsOf("id2"), [
+    "it has no WireGuard, and the ingress network is encrypted: no tunnel",
+  ]);
+  assert.match(String(await problemsOf("id3")), /^it has no tunnel to n1: a stopped or locked/);
   await diagnosis.stop();
 });

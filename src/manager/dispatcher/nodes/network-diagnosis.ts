@@ -11,6 +11,7 @@ import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { PeerProblem } from "../../../shared/protocol/assignment.ts";
 import { findCluster } from "../../store/queries/finders.ts";
 import type { Store } from "../../store/store.ts";
+import { missingKeys } from "../encryption/missing-keys.ts";
 import { BrokenPaths } from "./broken-paths.ts";
 import { Flaps } from "./flaps.ts";
 import { type NetworkFacts, networkMessages, SKEW_MS_MAX } from "./network-messages.ts";
@@ -203,7 +204,7 @@ export class NetworkDiagnosis implements Startable {
     );
     return {
       nodes,
-      reports: this.#reports,
+      ...missingKeys(view, this.#reports),
       skews: new Map(skews),
       rivals: this.#rivals(),
       dataPathPort: findCluster(view)?.dataPathPort ?? DEFAULT_DATA_PATH_PORT,

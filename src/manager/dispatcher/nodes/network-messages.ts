@@ -26,6 +26,8 @@ export interface NetworkFacts {
   readonly nodes: readonly DiagnosedNode[];
   /** By the reporting node. */
   readonly reports: ReadonlyMap<string, readonly PeerProblem[]>;
+  /** Why a node lacks keys for its encrypted tunnels. */
+  readonly keyProblems?: ReadonlyMap<string, string>;
   /** The node's clock minus the manager's, in milliseconds. */
   readonly skews: ReadonlyMap<string, number>;
   /** Addresses of hosts that alternate with one certificate. */
@@ -74,6 +76,7 @@ export function networkMessages(
     const known = messages.get(nodeID) ?? [];
     if (!known.some((one) => one.text === text)) messages.set(nodeID, [...known, { kind, text }]);
   };
+  for (const [nodeID, text] of input.keyProblems ?? []) report(nodeID, text, "tunnel");
   for (const [reporter, problems] of facts.reports) {
     for (const { kind, peer, detail = "" } of problems) {
       const node = byID.get(peer);
