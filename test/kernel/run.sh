@@ -66,7 +66,7 @@ run_on() {
   if [ -n "${COUNTING:-}" ]; then
     processor=(-cpu "Haswell-noTSX,-pcid,-x2apic,-tsc-deadline,-invpcid" -icount "shift=0,sleep=off" -rtc clock=vm)
     options=""
-  elif [ -e /dev/kvm ]; then
+  elif "$here/has-kvm.sh"; then
     kvm=(-accel kvm)
   else
     # By a real clock, emulated programs would miss their own time limits. Idle time passes as usual.

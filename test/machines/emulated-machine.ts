@@ -11,14 +11,12 @@ import { type RunOptions, type RunResult, run, runOk, Service } from "../../src/
 import { captured } from "../kernel/members.ts";
 import { FOLLOW_JOURNAL, System } from "../release/system.ts";
 import { type Disk, makeDisk } from "./disk.ts";
-import { withSlowClock } from "./slow-clock.ts";
+import { withKVMOrSlowClock } from "./slow-clock.ts";
 
 const FIRST_ADDRESS = 100;
 /** With several emulated processors, V8's threads crash Node.js. */
 const HARDWARE = [
   ...["-nodefaults", "-machine", "q35", "-smp", "1", "-m", "2G"],
-  // QEMU takes the first accelerator that starts.
-  ...["-accel", "kvm", "-accel", "tcg"],
   ...["-cpu", "Westmere", "-device", "virtio-rng-pci", "-display", "none", "-serial", "stdio"],
 ];
 const KERNEL_OPTIONS = [
@@ -83,7 +81,9 @@ export class EmulatedMachine extends System {
       ...["-netdev", `tap,id=lan,ifname=${tap.name},script=no,downscript=no`],
       ...["-device", `virtio-net-pci,netdev=lan,mac=${tap.mac},romfile=`],
     ];
-    this.#emulator = await Service.start(lan.enter([...TIED, ...withSlowClock(qemu)]), { logFile });
+    this.#emulator = await Service.start(lan.enter([...TIED, ...withKVMOrSlowClock(qemu)]), {
+      logFile,
+    });
     await this.#started();
   }
 

@@ -2,7 +2,10 @@
  * Slows down the clocks of emulated machines. Without KVM, a program can take fifty times as long. It would then miss its own
  * time limits, and the daemons' periodic work would fill the processor.
  */
-import { existsSync } from "node:fs";
+import { spawnSync } from "node:child_process";
+import { join } from "node:path";
+
+const HAS_KVM = join(import.meta.dirname, "../kernel/has-kvm.sh");
 
 /** A machine's seconds in one real second. */
 const SPEED = 0.2;
@@ -19,9 +22,9 @@ const OWN_SHARED_MEMORY = [
 ];
 
 /** All machines of this process have the same time, also one that starts later. */
-export function withSlowClock(qemu: readonly string[]): readonly string[] {
-  if (existsSync("/dev/kvm")) return qemu;
+export function withKVMOrSlowClock(qemu: readonly string[]): readonly string[] {
+  if (spawnSync(HAS_KVM).status === 0) return [...qemu, "-accel", "kvm"];
   const lagSeconds = Math.round(process.uptime() * (1 - SPEED));
   const variables = [`LD_PRELOAD=${LIBRARY}`, `FAKETIME=-${lagSeconds} x${SPEED}`];
-  return [...OWN_SHARED_MEMORY, "env", ...variables, ...qemu];
+  return [...OWN_SHARED_MEMORY, "env", ...variables, ...qemu, "-accel", "tcg"];
 }
