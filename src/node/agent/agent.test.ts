@@ -581,7 +581,9 @@ describe("a daemon that is started again", () => {
       assert.equal(statSync(path).mode & 0o777, 0o600);
       return readFileSync(path, "utf8");
     });
-    assert.ok(texts.join().includes('"t1"') && !texts.join().includes("c2VjcmV0"));
+    // The journal escapes the quotes.
+    assert.match(texts.join(), /"t1\\?"/);
+    assert.ok(!texts.join().includes("c2VjcmV0"));
   });
 
   it("reports to a manager with restored data which tasks have ended since the backup", async () => {
