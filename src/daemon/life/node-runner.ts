@@ -277,7 +277,11 @@ export class NodeRunner {
   }
 
   #loadCertificates(): NodeCertificates | undefined {
-    return NodeCertificates.load(this.certificatesDir, this.#keys?.nodeKey);
+    return NodeCertificates.load(
+      this.certificatesDir,
+      this.#keys?.nodeKey,
+      this.#keys?.earlierNodeKeys,
+    );
   }
 
   /**

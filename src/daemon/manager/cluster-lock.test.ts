@@ -5,10 +5,15 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { systemClock } from "../../base/clock.ts";
 import { silentLogger } from "../../base/logger.ts";
+import { AutomaticCopies, copiesIn } from "../../manager/store/automatic-copies.ts";
 import type { DriverStore } from "../../manager/store/driver-store.ts";
 import { openStore, storeDirectory } from "../../manager/store/open-store.ts";
+import { salvage } from "../../manager/store/salvage.ts";
+import { storeFile } from "../../manager/store/sqlite-driver.ts";
 import { type SharedKeys, StoreKeys } from "../../manager/store/store-keys.ts";
+import { NodeCertificates } from "../../shared/certificates/node-certificates.ts";
 import { makeCluster, makeNode } from "../../shared/cluster/testing/factories.ts";
+import { LoopbackCluster } from "../testing/loopback-cluster.ts";
 import { ClusterLock, nextStep } from "./cluster-lock.ts";
 
 const components = { clock: systemClock, log: silentLogger };
@@ -82,6 +87,53 @@ test("a lock that was interrupted at any step is completed by the next leader", 
     await again.close();
   }));
 
+for (const lastStep of [1, 2, 3]) {
+  test(`a manager that crashes after step ${lastStep} of a rotation completes it at its next start`, () =>
+    withStore(async (dataDir, store) => {
+      await using cluster = await LoopbackCluster.start();
+      const { certificates } = cluster;
+      const keys = store.keys ?? assert.fail();
+      await setAutolock(store, true);
+      await lockOf(store).apply();
+      certificates.protect(keys.nodeKey);
+      const before = keys.shared;
+      keys.onChanged(() => {
+        if (keys.shared.version === before.version + lastStep) throw new Error("crash");
+      });
+      await assert.rejects(lockOf(store).apply(true), /crash/);
+      await store.close();
+
+      const loaded = StoreKeys.load(storeDirectory(dataDir), keys.shared.unlockKey);
+      const own = NodeCertificates.load(
+        certificates.directory,
+        loaded.nodeKey,
+        loaded.earlierNodeKeys,
+      );
+      assert.deepEqual(own?.material, certificates.material);
+      const again = await openStore({ dataDir, ...components, keys: loaded });
+      await lockOf(again).apply();
+      await again.close();
+      assert.equal(loaded.shared.keys.length, 1);
+      assert.notDeepEqual(loaded.shared.keys, before.keys);
+      assertOpens(storeDirectory(dataDir), loaded.shared);
+    }));
+}
+
+test("after a rotation, a repair finds a daily copy that the new keys open", () =>
+  withStore(async (dataDir, store) => {
+    const [directory, keys] = [storeDirectory(dataDir), store.keys ?? assert.fail()];
+    await setAutolock(store, true);
+    await lockOf(store).apply();
+    await store.copyTo(join(directory, "copies", new Date().toISOString()));
+    const copies = new AutomaticCopies({ ...components, store }, directory);
+    keys.onChanged(() => copies.followKeys(keys));
+    await lockOf(store).apply(true);
+    await copies.stop();
+    const [copy = "", ...more] = copiesIn(directory);
+    assert.deepEqual(more, []);
+    assertOpens(copy, keys.shared);
+  }));
+
 test("no value is encrypted with a key that most managers do not have", () =>
   withStore(async (dataDir, store) => {
     await setAutolock(store, true);
@@ -105,6 +157,11 @@ test("no value is encrypted with a key that most managers do not have", () =>
     await lock.apply();
     assert.deepEqual(others.get("c")?.shared, store.keys?.shared);
   }));
+
+function assertOpens(directory: string, keys: SharedKeys): void {
+  const content = salvage(storeFile(directory), new StoreKeys(directory, keys));
+  assert.deepEqual([content?.damaged, content?.secrets.get("ca-key")], [[], CA_KEY]);
+}
 
 function lockOf(
   store: DriverStore,

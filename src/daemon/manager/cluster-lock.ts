@@ -41,8 +41,7 @@ export function nextStep(keys: SharedKeys, settings: LockSettings): KeyStep | un
   const change = (next: Partial<SharedKeys>): KeyStep => ({ kind: "change", keys: next });
   if (settings.isLocking !== (keys.unlockKey !== "")) {
     if (!settings.isLocking) return change({ unlockKey: "" });
-    // The earlier key was stored in plain text.
-    return change({ unlockKey: newUnlockKey(), keys: [...keys.keys, newSecret()] });
+    return change(newLock(keys));
   }
   const isEncrypted = settings.isLocking || settings.isReplicated;
   const newest = keys.keys.at(-1);
@@ -62,6 +61,11 @@ export function addFirstKey(keys: StoreKeys): void {
   const earlier = keys.shared.keys;
   const isSettled = earlier.length === 0;
   keys.change({ keys: [...earlier, secret], current: keyID(secret), isSettled });
+}
+
+/** A new unlock key comes with a new data key, because earlier files and backups contain the present one. */
+function newLock({ keys }: SharedKeys): Partial<SharedKeys> {
+  return { unlockKey: newUnlockKey(), keys: [...keys, newSecret()] };
 }
 
 function newSecret(): string {
@@ -102,12 +106,14 @@ export class ClusterLock implements Startable {
     await this.#work.idle();
   }
 
-  /** Resolves when the store and most managers match the settings. `rotates` replaces the unlock key. */
+  /** Resolves when the store and most managers match the settings. `rotates` replaces all keys. */
   apply(rotates = false): Promise<void> {
     return this.#work.run(async () => {
       const { keys } = this.#init;
       if (rotates && keys.isLocking && this.#settings().isLocking) {
-        keys.change({ unlockKey: newUnlockKey() });
+        // A new leader may lack the latest keys, which would then replace the new ones.
+        await this.#share();
+        keys.change(newLock(keys.shared));
       }
       for (;;) {
         await this.#share();

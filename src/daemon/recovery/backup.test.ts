@@ -46,6 +46,43 @@ test("a backup of a cluster with autolock needs the unlock key, and has everythi
   assert.deepEqual(material, manager.certificates.material);
 });
 
+for (const store of ["SQLite", "etcd"]) {
+  const skip = store === "etcd" && missingEtcd();
+  test(`after a rotation in ${store}, an old backup's keys open that backup, and no later one`, {
+    skip,
+  }, async () => {
+    await using managers = new LoopbackManagers();
+    const first = await managers.init(true);
+    const manager = store === "etcd" ? await managers.join() : first;
+    await addConfigs(managers, 1);
+    const restored = async (name: string) => {
+      const dataDir = join(managers.directory, name);
+      await restoreBackup({ dataDir, file: await backUp(manager), ...components });
+      return {
+        dataDir,
+        keys: StoreKeys.load(storeDirectory(dataDir), manager.role.keys.shared.unlockKey),
+      };
+    };
+    const old = await restored("old");
+    await managers.setAutolock(true, { rotates: true });
+    const later = await restored("later");
+    const countConfigs = async (backup: typeof old) => {
+      const opened = await openStore({ ...backup, ...components });
+      const { length } = opened.view().list("config");
+      await opened.close();
+      return length;
+    };
+    const privateKey = ({ dataDir, keys }: typeof old) =>
+      NodeCertificates.load(certificatesDirectory(dataDir), keys.nodeKey)?.material.key;
+    for (const backup of [old, later]) {
+      assert.equal(await countConfigs(backup), 1);
+      assert.equal(privateKey(backup), manager.certificates.material.key);
+    }
+    await assert.rejects(countConfigs({ ...later, keys: old.keys }), /damaged|does not have/);
+    assert.throws(() => privateKey({ ...later, keys: old.keys }), /cannot be decrypted/);
+  });
+}
+
 test("backups at the same time are whole, also while autolock is turned on", async () => {
   await using managers = new LoopbackManagers();
   const manager = await managers.init();

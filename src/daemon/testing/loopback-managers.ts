@@ -105,8 +105,8 @@ export class LoopbackManagers implements AsyncDisposable {
     await until(isWritten, { what: "a write" });
   }
 
-  /** `swarm update --autolock`. Resolves when all managers have the new keys. */
-  async setAutolock(autoLockManagers: boolean): Promise<void> {
+  /** `swarm update --autolock`, or `swarm unlock-key --rotate`. Resolves when all managers have the new keys. */
+  async setAutolock(autoLockManagers: boolean, { rotates = false } = {}): Promise<void> {
     const isSet = async () => {
       const { backend } = (await this.leader()).role;
       assert.ok(backend);
@@ -115,7 +115,7 @@ export class LoopbackManagers implements AsyncDisposable {
         const spec = { ...cluster.spec, encryptionConfig: { autoLockManagers } };
         tx.put("cluster", { ...cluster, spec });
       });
-      await backend.applyAutolock(false);
+      await backend.applyAutolock(rotates);
       return new Set(this.all.map(({ role }) => role.keys.shared.version)).size === 1;
     };
     // A busy machine may cause an election.

@@ -10,7 +10,7 @@ import { hasPlainValues } from "./plain-values.ts";
 import { storeFile } from "./sqlite-driver.ts";
 import { openStoreFile } from "./sqlite-file.ts";
 import type { Store } from "./store.ts";
-import { isLocked, type StoreKeys } from "./store-keys.ts";
+import { isLockedWith, type StoreKeys } from "./store-keys.ts";
 
 const COPIES_MAX = 3;
 const PERIOD_MS = 24 * 60 * 60_000;
@@ -114,16 +114,19 @@ export class AutomaticCopies implements Startable {
     await this.#removeSecrets();
   }
 
-  /** With autolock, the present unlock key opens all copies, and no copy can be read without it. */
+  /** With autolock, a new copy replaces those that can be read without the present unlock key. */
   followKeys(keys: StoreKeys): void {
     if (!keys.isLocking) return;
+    const { unlockKey } = keys.shared;
     this.#do("encrypt copies", async () => {
       const unfinished = join(copiesDirectory(this.#directory), UNFINISHED);
       await rm(unfinished, { recursive: true, force: true });
-      for (const copy of copiesIn(this.#directory)) {
-        if (isLocked(copy) && !(await hasPlainValues(copy))) keys.copyTo(copy);
-        else await rm(copy, { recursive: true, force: true });
+      const copies = copiesIn(this.#directory);
+      for (const copy of copies) {
+        if (isLockedWith(copy, unlockKey) && !(await hasPlainValues(copy))) continue;
+        await rm(copy, { recursive: true, force: true });
       }
+      if (copiesIn(this.#directory).length < copies.length) await this.#copyIfDue();
     });
   }
 

@@ -123,7 +123,6 @@ export class SqliteDriver implements StoreSuccessor {
   }
 
   async reseal(): Promise<void> {
-    const secrets = this.#read(() => this.#statements.secrets.all());
     const isOld = (text: unknown) => !this.#codec.isCurrent(String(text));
     const rows = batchesOf(this.#oldRows(), ({ json }) => json, RESEALED_AT_ONCE);
     // Only the names are kept, because the values of a large store do not fit into memory twice.
@@ -139,6 +138,7 @@ export class SqliteDriver implements StoreSuccessor {
       });
       await setImmediate();
     }
+    const secrets = this.#read(() => this.#statements.secrets.all());
     this.#durably(() => {
       for (const row of secrets.filter(({ value }) => isOld(value))) {
         const [name, value] = secretIn(row, this.#codec);

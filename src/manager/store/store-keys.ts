@@ -37,6 +37,8 @@ export interface SharedKeys {
 interface StoredKeys extends SharedKeys {
   /** Encrypts this node's private key. */
   readonly nodeKey: string;
+  /** The private key has its own file. After a crash during a rotation, it is still encrypted with one of these. */
+  readonly earlierNodeKeys?: readonly string[];
 }
 
 const NO_KEYS: SharedKeys = { version: 0, keys: [], current: "", isSettled: true, unlockKey: "" };
@@ -91,7 +93,7 @@ export class StoreKeys implements ValueCodec {
   }
 
   get shared(): SharedKeys {
-    const { nodeKey: _, ...shared } = this.#stored;
+    const { nodeKey: _, earlierNodeKeys: _earlier, ...shared } = this.#stored;
     return shared;
   }
 
@@ -105,7 +107,11 @@ export class StoreKeys implements ValueCodec {
    * in plain text.
    */
   get nodeKey(): SealingKey | undefined {
-    return this.isLocking ? new SealingKey(Buffer.from(this.#stored.nodeKey, "base64")) : undefined;
+    return this.isLocking ? keyOf(this.#stored.nodeKey) : undefined;
+  }
+
+  get earlierNodeKeys(): readonly SealingKey[] {
+    return (this.#stored.earlierNodeKeys ?? []).map(keyOf);
   }
 
   /**
@@ -118,9 +124,8 @@ export class StoreKeys implements ValueCodec {
       shared.version > present.version ||
       (shared.version === present.version && JSON.stringify(shared) > JSON.stringify(present));
     if (!isNewer) return;
-    // Without autolock the node key was stored in plain text, so it is replaced.
-    const nodeKey = present.unlockKey === "" ? newNodeKey() : this.#stored.nodeKey;
-    const next = { ...shared, nodeKey };
+    const own = shared.unlockKey === present.unlockKey ? this.#stored : this.#nextNodeKeys();
+    const next = { ...own, ...shared };
     if (shared.unlockKey === "" && shared.keys.length === 0) rmSync(this.#path, { force: true });
     else writeKeyFile(this.#path, next);
     this.#stored = next;
@@ -166,9 +171,18 @@ export class StoreKeys implements ValueCodec {
     return sealedWith(text) === this.#stored.current;
   }
 
+  /** Each unlock key has its own node key, so that an earlier backup opens no later private key. */
+  #nextNodeKeys(): Omit<StoredKeys, keyof SharedKeys> {
+    const { nodeKey, earlierNodeKeys = [] } = this.#stored;
+    return {
+      nodeKey: newNodeKey(),
+      earlierNodeKeys: this.isLocking ? [...earlierNodeKeys, nodeKey] : [],
+    };
+  }
+
   #learn({ keys }: SharedKeys): void {
     for (const secret of keys) {
-      const key = new SealingKey(Buffer.from(secret, "base64"));
+      const key = keyOf(secret);
       if (!this.#known.has(key.id)) this.#known.set(key.id, key);
     }
   }
@@ -176,7 +190,11 @@ export class StoreKeys implements ValueCodec {
 
 /** The ID of one of `SharedKeys.keys`. */
 export function keyID(secret: string): string {
-  return new SealingKey(Buffer.from(secret, "base64")).id;
+  return keyOf(secret).id;
+}
+
+function keyOf(secret: string): SealingKey {
+  return new SealingKey(Buffer.from(secret, "base64"));
 }
 
 function pathIn(directory: string): string {
@@ -189,9 +207,17 @@ function newNodeKey(): string {
 
 /** Whether the store in this directory needs the unlock key. */
 export function isLocked(directory: string): boolean {
+  return lockedKeysIn(directory) !== undefined;
+}
+
+export function isLockedWith(directory: string, unlockKey: string): boolean {
+  const locked = lockedKeysIn(directory);
+  return typeof locked === "string" && sealedWith(locked) === unlockingKey(unlockKey).id;
+}
+
+function lockedKeysIn(directory: string): unknown {
   const text = readIfPresent(pathIn(directory));
-  if (text === undefined) return false;
-  return "locked" in readFormatted(pathIn(directory), text, FORMAT);
+  return text === undefined ? undefined : readFormatted(pathIn(directory), text, FORMAT)["locked"];
 }
 
 function writeKeyFile(path: string, stored: StoredKeys): void {
@@ -222,7 +248,11 @@ const sharedKeys = v.object({
   isSettled: v.boolean(),
   unlockKey: v.string(),
 } satisfies Record<keyof SharedKeys, v.GenericSchema>);
-const storedKeys = v.object({ ...sharedKeys.entries, nodeKey: v.string() });
+const storedKeys = v.object({
+  ...sharedKeys.entries,
+  nodeKey: v.string(),
+  earlierNodeKeys: v.exactOptional(v.array(v.string())),
+});
 
 /** Reads the keys from a file or a message. Undefined if a field is missing or invalid. */
 export function sharedKeysIn(value: unknown): SharedKeys | undefined {

@@ -50,13 +50,21 @@ export class NodeCertificates {
     this.#tlsInfo = tlsInfoOf(material.certificate, material.rootCertificate);
   }
 
-  /** The certificates on the disk. Undefined if the node is in no cluster. `protection` decrypts the private key. */
-  static load(directory: string, protection?: SealingKey): NodeCertificates | undefined {
+  /**
+   * The certificates on the disk. Undefined if the node is in no cluster. `protection` or one of the `earlier` keys
+   * decrypts the private key.
+   */
+  static load(
+    directory: string,
+    protection?: SealingKey,
+    earlier: readonly SealingKey[] = [],
+  ): NodeCertificates | undefined {
     const read = (file: string) => readFileSync(join(directory, file), "utf8");
     if (!isComplete(directory)) return undefined;
     completeRenewal(directory, protection);
+    const stored = read(KEY_FILE);
     const material = {
-      key: opened(read(KEY_FILE), protection),
+      key: opened(stored, earlier.find(({ id }) => id === sealedWith(stored)) ?? protection),
       certificate: read(CERTIFICATE_FILE),
       rootCertificate: read(ROOT_FILE),
     };
