@@ -3,12 +3,15 @@ import { once } from "node:events";
 import { PassThrough } from "node:stream";
 import { test } from "node:test";
 import { FakeClock } from "../../base/testing/fake-clock.ts";
+import { acceptedOffers } from "../../base/testing/tls-scan.ts";
+import type { TlsFiles } from "../../daemon/api/server/server.ts";
+import { LoopbackCluster } from "../../daemon/testing/loopback-cluster.ts";
 import { ClusterFeed } from "./cluster-feed.ts";
 import { UIServer } from "./ui-server.ts";
 
 type Run = (address: string, asked: string[], log: PassThrough) => Promise<void>;
 
-async function serving(run: Run): Promise<void> {
+async function serving(run: Run, tls?: TlsFiles): Promise<void> {
   const log = new PassThrough();
   const asked: string[] = [];
   const ask = async (path: string) => {
@@ -16,18 +19,21 @@ async function serving(run: Run): Promise<void> {
     if (path.includes("missing")) throw new Error("service missing not found");
     return { Nodes: [], Services: [], Tasks: [], Traffic: {}, Marks: [], At: 0 };
   };
-  const server = new UIServer({
-    clock: new FakeClock(),
-    async openLog(path, signal) {
-      asked.push(path);
-      signal.addEventListener("abort", () => log.destroy());
-      return log;
+  const server = new UIServer(
+    {
+      clock: new FakeClock(),
+      async openLog(path, signal) {
+        asked.push(path);
+        signal.addEventListener("abort", () => log.destroy());
+        return log;
+      },
+      feed: new ClusterFeed({ clock: new FakeClock(), ask, showsLogs: true }),
+      ask,
+      describeTrace: () => ["served"],
+      assets: new Map([["", { type: "text/html", body: Buffer.from("<p>page") }]]),
     },
-    feed: new ClusterFeed({ clock: new FakeClock(), ask, showsLogs: true }),
-    ask,
-    describeTrace: () => ["served"],
-    assets: new Map([["", { type: "text/html", body: Buffer.from("<p>page") }]]),
-  });
+    tls,
+  );
   const address = await server.start("127.0.0.1", 0);
   try {
     await run(address, asked, log);
@@ -109,3 +115,13 @@ test("the stream begins with the whole state", () =>
     assert.match(Buffer.from(value ?? []).toString(), /^data: \{"kind":"state",.*\}\n\n/);
     abort.abort();
   }));
+
+test("the page accepts TLS 1.2 and 1.3, and no CBC cipher", async () => {
+  await using cluster = await LoopbackCluster.start();
+  const { key, certificate: cert, rootCertificate: ca } = cluster.certificates.material;
+  const scan: Run = async (address) => {
+    const client = { host: "127.0.0.1", port: Number(new URL(address).port), key, cert };
+    assert.deepEqual(await acceptedOffers(client), ["TLS 1.2 with AEAD", "TLS 1.3"]);
+  };
+  await serving(scan, { key, cert, ca });
+});

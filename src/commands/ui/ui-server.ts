@@ -12,6 +12,7 @@ import type { AddressInfo } from "node:net";
 import type { Clock } from "../../base/clock.ts";
 import { ConflictError, messageOf } from "../../base/errors.ts";
 import { createServer } from "../../base/net/node-http.ts";
+import { TLS_POLICY } from "../../base/net/tls-policy.ts";
 import type { TlsFiles } from "../../daemon/api/server/server.ts";
 import type { TraceAnswer } from "../../daemon/api/weft/trace/trace.ts";
 import type { VolumesAnswer } from "../../daemon/api/weft/volumes/volumes-answer.ts";
@@ -68,7 +69,10 @@ export class UIServer {
     this.#server =
       tls === undefined
         ? createServer(answer)
-        : createTlsServer({ ...tls, requestCert: true, rejectUnauthorized: true }, answer);
+        : createTlsServer(
+            { ...tls, ...TLS_POLICY, requestCert: true, rejectUnauthorized: true },
+            answer,
+          );
   }
 
   /** Resolves with the page's address. */

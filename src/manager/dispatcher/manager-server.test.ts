@@ -7,6 +7,7 @@ import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { ChannelCredentials } from "@grpc/grpc-js";
 import type { ClusterID } from "../../base/ids.ts";
 import { pacedClock } from "../../base/testing/paced-clock.ts";
+import { acceptedOffers } from "../../base/testing/tls-scan.ts";
 import { VERSION } from "../../base/version.ts";
 import {
   describeHost,
@@ -101,6 +102,15 @@ test("a manager that stops closes a node's unfinished connection", async () => {
   await eventually("the connection's end", () => caller.closed);
   await stopped;
   assert.deepEqual(received, [], "the stopping manager has begun HTTP/2");
+});
+
+test("the port accepts only TLS 1.3, also after a renewal", async () => {
+  await using cluster = await LoopbackCluster.start();
+  const address = { host: "127.0.0.1", port: Number(cluster.addr.split(":")[1]) };
+  assert.deepEqual(await acceptedOffers(address), ["TLS 1.3"]);
+  const { key, certificate } = await materialFrom(cluster, cluster.rootCA, cluster.certificates);
+  await cluster.certificates.renew(key, certificate);
+  assert.deepEqual(await acceptedOffers(address), ["TLS 1.3"]);
 });
 
 test("a caller without certificate gets no session", async () => {

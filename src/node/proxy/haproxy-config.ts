@@ -4,6 +4,7 @@
  */
 
 import { join } from "node:path";
+import { TLS_POLICY } from "../../base/net/tls-policy.ts";
 import { HEADER_BYTES_MAX } from "../../shared/cluster/labels/route-option-values.ts";
 import { type ProxySettings } from "../../shared/cluster/routes/proxy-settings.ts";
 import { ROUTE_AWAITED_MS_MAX } from "../../shared/mesh/stop-limits.ts";
@@ -88,8 +89,8 @@ function globals(directory: string): string {
   tune.http.maxhdr 256
   # This cache would grow by a megabyte for each thread. The maps are trees, and need none.
   tune.pattern.cache-size 0
-  ssl-default-bind-options ssl-min-ver TLSv1.2
-  ssl-default-bind-ciphers ECDHE+AESGCM:ECDHE+CHACHA20
+  ssl-default-bind-options ssl-min-ver ${TLS_POLICY.minVersion}
+  ssl-default-bind-ciphers ${TLS_POLICY.ciphers}
   ssl-load-extra-files none
   # One request cannot run both shared scripts and those of its thread.
   lua-load-per-thread ${join(directory, "await-task.lua")}
