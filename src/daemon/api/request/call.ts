@@ -41,6 +41,8 @@ export interface ApiCall {
   readonly url: string;
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
+  /** Whether a worker has sent it to this manager. `server/worker-view.ts` limits the answer. */
+  readonly isFromWorker?: boolean;
   /** Aborted when the client disconnects. */
   readonly signal: AbortSignal;
 }

@@ -42,7 +42,8 @@ export async function answerByLeader(
   call: ApiCall,
 ): Promise<Answer> {
   const { backend } = call.context;
-  const isForwarded = isFromManager(call);
+  // The leader would answer a request from this manager with more than a worker may read.
+  const isForwarded = isFromManager(call) || call.isFromWorker === true;
   const mayWait = !isForwarded && needs !== "nothing";
   if (isForwarded) reportProgress(call);
   else if (prepare !== undefined) await prepare(call);

@@ -24,6 +24,7 @@ import { createLogger } from "../../../base/logger.ts";
 import { withPort } from "../../../base/net/host-port.ts";
 import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import { freeAddress } from "../../../base/testing/free-address.ts";
+import { acceptedOffers } from "../../../base/testing/tls-scan.ts";
 import { FakeBackend } from "../testing/fake-manager.ts";
 import { ApiServer } from "./server.ts";
 
@@ -111,6 +112,14 @@ function ask(client: Partial<Identity>, path = "/services"): Promise<number> {
 
 test("a client with a certificate of the CA is answered, even without the Engine", async () => {
   assert.equal(await ask(await makeIdentity("client", ca)), 200);
+});
+
+test("the API accepts TLS 1.2 and 1.3, and no CBC cipher", async () => {
+  const { cert, key } = await makeIdentity("client", ca);
+  assert.deepEqual(await acceptedOffers({ ...address, cert, key }), [
+    "TLS 1.2 with AEAD",
+    "TLS 1.3",
+  ]);
 });
 
 test("a client without a certificate is refused", async () => {

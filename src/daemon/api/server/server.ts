@@ -24,10 +24,10 @@ import type { Startable } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
 import type { IsEngineStopped } from "../../../base/net/engine-socket.ts";
 import { createServer } from "../../../base/net/node-http.ts";
+import { TLS_POLICY } from "../../../base/net/tls-policy.ts";
 import { acceptTogether } from "../../../kernel/system/accept-together.ts";
 import { logChanges } from "../changes/change-log.ts";
 import { namingChanges } from "../changes/changed-object.ts";
-import { isDiscoveryURL } from "../discovery/discovery.ts";
 import { discoveryServer } from "../discovery/discovery-server.ts";
 import { EngineProxy } from "../engine/engine-proxy.ts";
 import { checkClientVersion, EngineVersionCache } from "../engine/engine-version.ts";
@@ -51,6 +51,7 @@ import { listenForMounts, listenTcp, listenUnix } from "./listeners.ts";
 import { withOwnCause } from "./outdated.ts";
 import { noteRefusedTask } from "./refused-tasks.ts";
 import { type RouteMatch, Router, unversioned } from "./router.ts";
+import { isForWorkers } from "./worker-view.ts";
 
 /** The time after which an idle connection is closed. Docker's Engine never closes one. */
 const KEEP_ALIVE_TIMEOUT_MS = 10 * 60_000;
@@ -104,6 +105,7 @@ export class ApiServer implements Startable {
   readonly #relayed = new Map<"manager" | "member", Server>();
   /** The connections of clients and other nodes. A `Server` neither awaits nor closes all of these. */
   readonly #adopted = new Set<Duplex>();
+  readonly #ofWorkers = new WeakSet<Duplex>();
   readonly #changes = new ChangesInProgress();
   #isStopping = false;
 
@@ -150,9 +152,10 @@ export class ApiServer implements Startable {
       // Upgraded connections go to this host's Engine, which other nodes must not reach.
       const options = { ...this.#serverOptions(), shouldUpgradeCallback: () => false };
       const isForManagers = (request: IncomingMessage) => this.#isAnsweredHere(request);
-      server = this.#wire(createServer(options), from === "manager" ? isForManagers : isForMembers);
+      server = this.#wire(createServer(options), from === "manager" ? isForManagers : isForWorkers);
       this.#relayed.set(from, server);
     }
+    if (from === "member") this.#ofWorkers.add(connection);
     // A stopping server must not cut a connection whose request it has yet to refuse. The managers' port closes it.
     if (!this.#isStopping) this.#adopt(connection);
     server.emit("connection", connection);
@@ -225,7 +228,7 @@ export class ApiServer implements Startable {
       ...tls,
       requestCert: true,
       rejectUnauthorized: true,
-      minVersion: "TLSv1.2",
+      ...TLS_POLICY,
       ALPNProtocols: [...ALPN_PROTOCOLS],
     });
     return this.#wire(this.#http2.acceptAt(server));
@@ -308,6 +311,7 @@ export class ApiServer implements Startable {
         url,
         request,
         response,
+        isFromWorker: this.#ofWorkers.has(request.socket),
         signal: gone.signal,
       });
       if (answer !== undefined) sendJson(response, answer.status, answer.body);
@@ -343,12 +347,4 @@ export class ApiServer implements Startable {
     const { version } = unversioned(url);
     if (version !== undefined && engine !== undefined) checkClientVersion(version, engine);
   }
-}
-
-/** The paths that every member may read on a manager. They contain no environments or secrets. */
-const MEMBERS_PATHS = ["/weft/overview", "/weft/mesh", "/weft/trace", "/weft/stats"];
-
-function isForMembers({ method, url = "" }: IncomingMessage): boolean {
-  const [path = ""] = url.split("?", 1);
-  return method === "GET" && (MEMBERS_PATHS.includes(path) || isDiscoveryURL(url));
 }

@@ -4,7 +4,6 @@
  */
 import { UnavailableError } from "../../../../base/errors.ts";
 import type { Cause } from "../../../../manager/causes/cause.ts";
-import { diagnoser } from "../../../../manager/causes/diagnosis.ts";
 import { listenerCauses } from "../../../../manager/causes/traffic/listener-causes.ts";
 import { findAmong, findNode } from "../../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../../manager/store/store.ts";
@@ -16,6 +15,7 @@ import type { MeshSurvey, NodeTrace } from "../../../../shared/protocol/assignme
 import type { NodeBackend } from "../../request/backend.ts";
 import { type ApiCall, boolParam } from "../../request/call.ts";
 import { requireLeaderForMember } from "../../request/manager.ts";
+import { diagnoserFor } from "../../server/worker-view.ts";
 import { findSuggestedService } from "../reports/why-scope.ts";
 
 /** The fields of a node that the mesh has too. */
@@ -43,19 +43,19 @@ export interface MeshSource {
   readonly isLocal: boolean;
 }
 
-export function meshSourceOf({ context, query }: ApiCall): MeshSource {
+export function meshSourceOf({ context, query, isFromWorker }: ApiCall): MeshSource {
   if (boolParam(query, "local")) return localSource(context.backend);
   const manager = requireLeaderForMember(context);
   return {
-    known: () => knownInStore(manager.store.view(), context.clock.now()),
+    known: () => knownInStore(manager.store.view(), context.clock.now(), isFromWorker),
     surveyMesh: (what) => manager.surveyMesh(what),
     traceOn: (nodeID, packet) => manager.traceOn(nodeID, packet),
     isLocal: false,
   };
 }
 
-export function knownInStore(snapshot: Snapshot, nowMs: number): KnownCluster {
-  const diagnose = diagnoser(snapshot, nowMs);
+export function knownInStore(snapshot: Snapshot, nowMs: number, isForWorker = false): KnownCluster {
+  const diagnose = diagnoserFor(isForWorker, snapshot, nowMs);
   return {
     nodes: snapshot.list("node"),
     tasks: snapshot.list("task"),

@@ -18,7 +18,7 @@ export interface CauseAnswer {
   readonly Ports: readonly string[];
 }
 
-/** Leaves out the cause's output, so that every member may read the result. */
+/** Leaves out the cause's output, which only `/weft/why` has. */
 export function encodeCause(cause: Cause): CauseAnswer {
   return {
     Kind: cause.kind,

@@ -105,7 +105,7 @@ export interface OverviewTask {
   readonly DesiredState: string;
   /** When it reached its state. */
   readonly Since: string;
-  /** The error, or what it is doing: "draining, 3 connections". */
+  /** The error, or what it is doing: "draining, 3 connections". A worker gets no error. */
   readonly Message: string;
   /** Restarts of its slot before this task. */
   readonly Restarts: number;

@@ -1,10 +1,10 @@
 /**
  * `/weft/overview`: nodes, services, tasks and traffic of the whole cluster in one answer, for `weft ui`. It holds no
- * environments, labels or logs, so that every member may read it.
+ * environments, labels or logs. A worker also gets no task's error.
  */
 
 import { defined, present } from "../../../../base/data/defined.ts";
-import { type Diagnosis, diagnoser } from "../../../../manager/causes/diagnosis.ts";
+import type { Diagnosis } from "../../../../manager/causes/diagnosis.ts";
 import { nodeCauses } from "../../../../manager/causes/nodes/node-causes.ts";
 import { scalingLines } from "../../../../manager/causes/services/scale-causes.ts";
 import { restartsOfTask } from "../../../../manager/orchestrator/slots/restart-counts.ts";
@@ -26,6 +26,7 @@ import type { KernelMesh } from "../../../../shared/mesh/kernel-mesh.ts";
 import { keyOfSharer } from "../../../../shared/mesh/mesh.ts";
 import type { Answer, ApiCall } from "../../request/call.ts";
 import { requireLeaderForMember } from "../../request/manager.ts";
+import { diagnoserFor } from "../../server/worker-view.ts";
 import { statusOfService } from "../../services/service-view.ts";
 import type { ClusterEvent } from "../../system/cluster-events.ts";
 import { statusMessage } from "../../wire/node.ts";
@@ -53,7 +54,7 @@ export async function getOverview(call: ApiCall): Promise<Answer> {
   const { kernels } = await manager.surveyMesh(withHistory ? "history" : "traffic");
   const now = call.context.clock.now();
   const marks = marksOf(call.context.events.remembered(), now);
-  const shown = overviewOf(manager.store.view(), kernels, now);
+  const shown = overviewOf(manager.store.view(), kernels, now, call.isFromWorker);
   const Services = withHolders(shown.Services, floatingAddresses(call.context.backend));
   const overview = { ...shown, Services, Marks: marks };
   const body = withHistory ? { ...overview, History: historyOf(kernels.values()) } : overview;
@@ -76,8 +77,9 @@ export function overviewOf(
   snapshot: Snapshot,
   kernels: ReadonlyMap<string, KernelMesh>,
   now: number,
+  isForWorker = false,
 ): Omit<OverviewAnswer, "Marks"> {
-  const diagnose = diagnoser(snapshot, now);
+  const diagnose = diagnoserFor(isForWorker, snapshot, now);
   const services = snapshot
     .list("service")
     .map((service) => serviceOf(service, snapshot, diagnose(service)));
@@ -91,7 +93,7 @@ export function overviewOf(
     Tasks: snapshot
       .list("task")
       .filter(isShown)
-      .map((task) => taskOf(task, snapshot)),
+      .map((task) => taskOf(task, snapshot, isForWorker)),
     Traffic: Object.fromEntries(
       Array.from(kernels, ([nodeID, { traffic }]) => [
         nodeID,
@@ -172,7 +174,7 @@ function serviceOf(service: Service, snapshot: Snapshot, diagnosis: Diagnosis): 
   };
 }
 
-function taskOf(task: Task, snapshot: Snapshot): OverviewTask {
+function taskOf(task: Task, snapshot: Snapshot, isForWorker: boolean): OverviewTask {
   const { state, timestamp, message, err } = task.status;
   const isLost =
     !isTerminal(state) && presenceOf(task, snapshot.get("node", task.nodeID ?? "")) !== "present";
@@ -184,7 +186,7 @@ function taskOf(task: Task, snapshot: Snapshot): OverviewTask {
     State: state,
     DesiredState: task.desiredState,
     Since: timestamp,
-    Message: err ?? message,
+    Message: isForWorker ? message : (err ?? message),
     Restarts: restartsOfTask(task),
     ...present({ Lost: isLost, Canary: isCanary(task) }),
   };
