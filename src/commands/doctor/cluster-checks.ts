@@ -134,7 +134,7 @@ const GOSSIP_FIXES: Readonly<Record<string, readonly [found: string, fix: string
   tcp: ["7946/tcp is closed", OPEN_GOSSIP],
   key: [
     "its gossip is encrypted with a key that this host does not have",
-    "if it is a member, check that it reaches a manager; otherwise stop it, or close port 7946 to it",
+    "check that both hosts reach a manager",
   ],
   name: [
     "it uses the certificate of another member",

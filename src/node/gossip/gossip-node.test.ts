@@ -87,7 +87,7 @@ for (const [name, transports] of Object.entries({ memory, sockets })) {
   }
 }
 
-test("packets from a member with another key are dropped, counted, and logged once", async () => {
+test("packets with another key are dropped, counted, logged once, and a problem only from a node", async () => {
   await using cluster = new Cluster(memory());
   const n1 = await cluster.add("n1", { keyring: new Keyring(key("a")) });
   const outsider = await cluster.add("n2", { keyring: new Keyring(key("b")) });
@@ -102,6 +102,9 @@ test("packets from a member with another key are dropped, counted, and logged on
     line.includes("no installed gossip key decrypts it"),
   );
   assert.equal(lines.length, 1);
+  assert.deepEqual(n1.peerProblems(), [], "a host outside the cluster is no problem");
+  assert.deepEqual(n1.undecryptableHosts(), [outsider.address.host]);
+  n1.updateAddresses(new Map([["n2", outsider.address]]));
   const [found] = n1.peerProblems();
   assert.deepEqual([found?.kind, found?.host], ["key", outsider.address.host]);
   assert.ok((found?.packets ?? 0) >= 5);

@@ -157,6 +157,18 @@ export class GossipNode extends EventEmitter<GossipEvents> implements Startable 
 
   /** Current network problems between this member and others. */
   peerProblems(): readonly GossipProblem[] {
+    // Any machine can send packets that no key decrypts. All other kinds need the key.
+    const isNode = (host: string) =>
+      [...this.#addresses.values()].some((each) => each.host === host);
+    return this.#observed().filter(({ kind, host }) => kind !== "key" || isNode(host));
+  }
+
+  /** Hosts whose packets no key decrypts, also those outside the cluster. */
+  undecryptableHosts(): readonly string[] {
+    return this.#observed().flatMap(({ kind, host }) => (kind === "key" ? [host] : []));
+  }
+
+  #observed(): readonly GossipProblem[] {
     // A suspected member keeps its problems. Only its death ends them.
     const isThere = (host: string) => this.#isAt(host, isLive);
     return this.#peerProblems.list(this.#clock.monotonic(), isThere);

@@ -195,8 +195,7 @@ export class NodeGossip implements AgentGossip {
 
   /** Hosts whose packets no key decrypts. */
   undecryptableHosts(): readonly string[] {
-    const peerProblems = this.#member.node?.peerProblems() ?? [];
-    return peerProblems.flatMap(({ kind, host }) => (kind === "key" ? [host] : []));
+    return this.#member.node?.undecryptableHosts() ?? [];
   }
 
   /** Members that should answer. */
