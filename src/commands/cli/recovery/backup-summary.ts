@@ -23,12 +23,22 @@ export function summaryOf({ state, counts, isLocked, manifest }: CheckedBackup):
 }
 
 /** What a restore undoes. The daemon's start does that, so the user can still prepare for it. */
-export function restoreWarning({ madeAt }: Pick<CheckedBackup, "madeAt">, nowMs: number): string {
+export function restoreWarning(
+  { madeAt, isLocked }: Pick<CheckedBackup, "madeAt" | "isLocked">,
+  nowMs: number,
+): string {
   return [
     `warning: ${ageText(nowMs - madeAt)}. When the daemon starts, all later changes are undone:`,
     "  newer services are removed, and the others return to the backup's versions.",
     "  Volumes keep their data, so a database's older version may start on newer data.",
     '  To prevent that, see "Restore it" in operate/backups.md before you start the daemon.',
+    "warning: join tokens that you have replaced since then are valid again, and removed nodes are members again.",
+    "  If one of them has leaked, admit only your present nodes to 2377/tcp before you start the daemon. Then run:",
+    "    docker swarm join-token --rotate worker",
+    "    docker swarm join-token --rotate manager",
+    "    docker node rm --force NODE    # for each removed node in 'docker node ls'",
+    ...(isLocked ? ["    docker swarm unlock-key --rotate"] : []),
+    '  Replaced secrets, logins and keys return too: see "After a leak" in operate/security.md.',
     "",
   ].join("\n");
 }
