@@ -12,7 +12,7 @@ import {
   callManager,
   type ManagerCalls,
 } from "./manager-calls.ts";
-import { addManager } from "./manager-changes.ts";
+import { addManager, requireManagerRole } from "./manager-changes.ts";
 import type { ManagerStore } from "./manager-store.ts";
 import { follows } from "./participation.ts";
 
@@ -36,6 +36,7 @@ export function callHandlers(init: CallHandlersInit): CallHandlers {
     admit: async (request) => {
       const store = init.writable();
       if (store === undefined) return await callLeader("admit", request);
+      requireManagerRole(store.view(), request.nodeID);
       const replicated = await init.grow();
       await store.update((tx) => addManager(tx, request));
       const members = await replicated.membership.admit(request.nodeID);

@@ -161,18 +161,24 @@ export async function answerCall(
   call: {
     readonly request: IncomingMessage;
     readonly response: ServerResponse;
+    /** From the caller's certificate. */
+    readonly nodeID: string | undefined;
     /** Whether the caller is a manager at present. A node that was demoted while it was away may also call. */
     readonly isManager: boolean;
     readonly isMember: boolean;
   },
 ): Promise<void> {
-  const { request, response, isManager, isMember } = call;
+  const { request, response, nodeID, isManager, isMember } = call;
   try {
     const body: unknown = JSON.parse(Buffer.concat(await request.toArray()).toString());
     const url = request.url ?? "";
     const isForManagers = ["/digest", "/follows", "/keys", "/lead", "/ready"].includes(url);
     const isAllowed = isForManagers ? isManager : isMember || url === "/generation";
     if (!isAllowed) throw new ForbiddenError("this node is not a manager of the cluster");
+    // A manager passes other nodes' calls on to the leader, after this same check.
+    if (!isManager && v.is(aboutNode, body) && body.nodeID !== nodeID) {
+      throw new ForbiddenError("only a manager can make this call for another node");
+    }
     const answer = await handle(handlers, url, body);
     response.end(JSON.stringify(answer));
   } catch (error) {
@@ -181,6 +187,7 @@ export async function answerCall(
   }
 }
 
+const aboutNode = v.object({ nodeID: v.string() });
 const admit = v.object({ nodeID: v.string(), addr: v.string() });
 const digest = v.object({ revision: v.number() });
 const release = v.object({ nodeID: v.string(), isDemoted: v.exactOptional(v.boolean()) });

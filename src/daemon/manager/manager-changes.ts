@@ -1,19 +1,24 @@
 /** Changes to the nodes' objects when the cluster's managers change. */
+
 import { defined } from "../../base/data/defined.ts";
 import { ForbiddenError, SystemError } from "../../base/errors.ts";
 import { withPort } from "../../base/net/host-port.ts";
 import type { Snapshot, Transaction } from "../../manager/store/store.ts";
+import type { Node } from "../../shared/cluster/objects.ts";
 import { DEFAULT_MANAGER_PORT, parseHostPort } from "../host/addresses.ts";
+
+export function requireManagerRole(objects: Pick<Snapshot, "get">, nodeID: string): Node {
+  const node = objects.get("node", nodeID);
+  if (node?.spec.role === "manager") return node;
+  throw new ForbiddenError(`node ${nodeID} does not have the role of a manager`);
+}
 
 /** Makes the node one of the managers. Its etcd member has no vote yet. */
 export function addManager(
   tx: Transaction,
   { nodeID, addr }: { readonly nodeID: string; readonly addr: string },
 ): void {
-  const node = tx.get("node", nodeID);
-  if (node?.spec.role !== "manager") {
-    throw new ForbiddenError(`node ${nodeID} does not have the role of a manager`);
-  }
+  const node = requireManagerRole(tx, nodeID);
   if (tx.list("node").filter(({ managerStatus }) => managerStatus !== undefined).length === 1) {
     for (const cluster of tx.list("cluster")) {
       tx.put("cluster", { ...cluster, growths: (cluster.growths ?? 0) + 1 });

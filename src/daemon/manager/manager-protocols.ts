@@ -43,7 +43,7 @@ export function managerProtocols(init: ManagerProtocolsInit): ManagerProtocols {
     const is = (check: (identity: NodeIdentity) => boolean) =>
       caller !== undefined && check(caller);
     const rights = { isManager: is(isManager), isMember: is(isManager) || is(isMember) };
-    void answerCall(handlers, { request, response, ...rights });
+    void answerCall(handlers, { request, response, nodeID: caller?.nodeID, ...rights });
   });
   const relay = (socket: TLSSocket, from: "manager" | "member", isAllowed: boolean) => {
     if (!isAllowed) return false;
