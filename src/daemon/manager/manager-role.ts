@@ -26,7 +26,6 @@ import { NO_LEADER_MESSAGE } from "../../shared/cluster/not-leader.ts";
 import type { Plugins } from "../../shared/plugins/plugins.ts";
 import type { ImageSource } from "../../shared/protocol/image-transfer.ts";
 import type { ManagerBackend, Outdated, Prerequisite } from "../api/request/backend.ts";
-import { applyRestoreMark } from "../recovery/restore-mark.ts";
 import { CertificateCheck } from "./certificate-check.ts";
 import { clusterFamilies } from "./cluster-metrics.ts";
 import { LeaderContact } from "./leader-contact.ts";
@@ -177,7 +176,6 @@ export class ManagerRole implements Startable {
       this.#past.start();
       await this.#certificateCheck.now();
       if (this.isOpen) {
-        await applyRestoreMark(this.#init.dataDir, this.#readable());
         await this.#dropOtherManagers();
         this.#store.removeEtcd();
         await this.#lead();

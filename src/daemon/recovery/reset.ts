@@ -95,7 +95,7 @@ async function removeRunFiles(apiSockets: readonly string[]): Promise<void> {
   }
 }
 
-/** Weft's files below its data directory. The directory itself may be the user's. */
+/** Weft's files below its data directory. The directory itself may be the user's, and the volumes' records stay with the volumes. */
 const STATE = [
   ...["store", "certificates", "agent", "keeper", "node.json", REPLACED_STORE, "backup.new"],
   ...["daemon.lock", "daemon.lock-journal"],

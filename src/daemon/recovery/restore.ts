@@ -13,7 +13,6 @@ import { CONTENT } from "./backup-archive.ts";
 import { type CheckedBackup, unpackChecked } from "./backup-check.ts";
 import { backupDirectory } from "./backup-directory.ts";
 import { MANIFEST } from "./backup-manifest.ts";
-import { writeRestoreMark } from "./restore-mark.ts";
 
 export interface RestoreInit {
   readonly dataDir: string;
@@ -67,7 +66,6 @@ export async function continueFromBackup(
   init: Pick<RestoreInit, "dataDir" | "clock" | "log">,
   { nodeID, isLocked }: { readonly nodeID: string; readonly isLocked: boolean },
 ): Promise<void> {
-  writeRestoreMark(init.dataDir);
   // A locked manager drops the other managers when it is unlocked.
   if (isLocked) return;
   const store = await openStore(init);

@@ -21,6 +21,7 @@ import {
 import { withoutQuotedSecret } from "../../shared/cluster/tasks/payload-template.ts";
 import { portKey } from "../../shared/mesh/mesh.ts";
 import type { RefusedStatus, TaskStatusUpdate } from "../../shared/protocol/assignment.ts";
+import { takeReport } from "../local-volumes/copy-reports.ts";
 import { batchesOf } from "../store/batches.ts";
 import type { Store, Transaction } from "../store/store.ts";
 import { statusOfReachable, withDescription } from "./nodes/node-writes.ts";
@@ -270,6 +271,7 @@ function writeReport(tx: Transaction, report: NodeReport): void {
     const isAsBefore = reported.description?.runtimeProblem === runtimeProblem;
     const status = isAsBefore ? node.status : statusOfReachable(reported);
     tx.put("node", { ...reported, status });
+    if (description !== undefined) takeReport(tx, node, description.copyRecords);
   }
 }
 

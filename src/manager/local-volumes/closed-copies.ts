@@ -3,9 +3,14 @@
 import { present } from "../../base/data/defined.ts";
 import type { Node, Task, VolumeClaim } from "../../shared/cluster/objects.ts";
 import { sameValue } from "../../shared/cluster/same-value.ts";
-import { hasVolume, mountedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
+import {
+  hasVolume,
+  mountedVolumesOf,
+  mountedVolumesOn,
+} from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store/store.ts";
 import { freezeOf, isCopier, markAgainst, volumeMoves } from "./move-marks.ts";
+import { recordsOn } from "./stored-records.ts";
 import { claimsOn, serviceOf } from "./volume-claims.ts";
 import { staysWithVolumes } from "./volume-policy.ts";
 
@@ -39,10 +44,20 @@ function requiredVolumesOn(snapshot: Snapshot, task: Task, node: Node): readonly
   // If the Engine created the sender's volume, the move would overwrite an old copy with an empty one.
   const isSender = volumeMoves(snapshot).some(({ parts }) => parts.sender === task.serviceID);
   if (isSender) return mountedVolumesOf(task);
-  if (node.volumeClaims === undefined || isCopier(snapshot, task)) return [];
-  const stays = (claim: VolumeClaim) => {
-    const labels = serviceOf(snapshot, claim)?.spec.labels;
-    return claim.wasListed === true && labels !== undefined && staysWithVolumes(snapshot, labels);
+  if (mountedVolumesOf(task).length === 0 || isCopier(snapshot, task)) return [];
+  const stays = (writer: Pick<VolumeClaim, "service">) => {
+    const labels = serviceOf(snapshot, writer)?.spec.labels;
+    return labels !== undefined && staysWithVolumes(snapshot, labels);
   };
-  return mountedVolumesOf(task).filter((name) => claimsOn(node).get(name)?.some(stays));
+  // A global service has no claims. Each of its copies is the data of that node's task.
+  const ofGlobals = recordsOn(node)
+    .filter(({ isMissing, loss }) => isMissing !== true || loss === "open")
+    .filter(({ writers }) => writers.some((each) => each.slot === undefined && stays(each)));
+  return mountedVolumesOn(node, task).filter(
+    (name) =>
+      ofGlobals.some(({ volume }) => volume === name) ||
+      claimsOn(node)
+        .get(name)
+        ?.some((claim) => claim.wasListed && stays(claim)),
+  );
 }

@@ -21,20 +21,14 @@ export type CopyState =
   | "diverged"
   /** A replica has its data here, and the node does not list the volume. */
   | "missing"
-  /** A replica has its data here, and the node was removed. */
-  | "lost"
   /** The source of a complete move. */
   | "stale"
   /** The target of an incomplete move. */
   | "partial"
-  /** It lies in memory, and ends with its last container. */
-  | "volatile"
-  /** The Engine has created it for a read-only mount, and no task has written it. */
-  | "unwritten"
-  /** A user has given it up. */
-  | "forgotten"
+  /** It holds no task: it lies in memory, only readers have used it, or a user has given it up. */
+  | "spare"
   /** The node lists it, and no replica is known to have written it. */
-  | "unclaimed";
+  | "unknown";
 
 export interface Copy {
   readonly volume: string;
@@ -73,13 +67,12 @@ function stateOf(
 ): CopyState {
   const mark = node && markOf(snapshot, volume, node);
   if (mark !== undefined) return mark.state;
-  if (isInMemory(node, volume)) return "volatile";
+  if (isInMemory(node, volume)) return "spare";
   if (claims.length === 0) {
     if (leftBy.some(({ place }) => place.isUnknown !== true)) return "diverged";
-    return spareStateOf(node, volume) ?? "unclaimed";
+    return spareStateOf(node, volume) === undefined ? "unknown" : "spare";
   }
-  if (node === undefined) return "lost";
-  return hasVolume(node, volume) === false ? "missing" : "current";
+  return node !== undefined && hasVolume(node, volume) === false ? "missing" : "current";
 }
 
 /** Whether a move keeps tasks from the copy. */

@@ -6,26 +6,22 @@ import { isInPhase } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   followedVolumesOf,
   hasVolume,
+  isInMemory,
   writtenVolumesOf,
 } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store/store.ts";
 import { type Copy, copiesOf, isUnusable } from "./copies.ts";
-import { claimKeyOf, claimKeysOn, claimsMadeBy, hasReplica, JOB_SLOT } from "./volume-claims.ts";
+import {
+  claimKeyOf,
+  claimKeysOn,
+  claimsMadeBy,
+  hasReplica,
+  spareStateOf,
+} from "./volume-claims.ts";
 
 /** The reasons to choose a copy. A later one only decides between nodes that are equal in all earlier ones. */
-const REASONS = [
-  "own data",
-  "a replica's data",
-  "a job's data",
-  "a writer's use",
-  "listed",
-  "in use",
-  "read before",
-] as const;
+const REASONS = ["own data", "another's data", "a writer's use", "listed", "no data"] as const;
 type Reason = (typeof REASONS)[number];
-
-/** These reasons show no data on the node's disk. */
-const WITHOUT_DATA: readonly Reason[] = ["in use", "read before"];
 
 /** Equally good nodes. */
 export interface Rank {
@@ -83,7 +79,7 @@ export function rankedNodes(
       ];
     });
     const counts = REASONS.map((reason) => reasons.filter((it) => it === reason).length);
-    return { node, counts, hasData: reasons.some((reason) => !WITHOUT_DATA.includes(reason)) };
+    return { node, counts, hasData: reasons.some((reason) => reason !== "no data") };
   });
   const ranked = candidates
     .filter(({ counts }) => counts.some((count) => count > 0))
@@ -122,24 +118,22 @@ function* reasonsFor(
     claims.some((it) => it.service === name && it.slot !== task.slot && hasReplica(snapshot, it));
   // Replicas spread, so that each has its own copy. All readers and jobs need that of a writer.
   if (isOfReplica && isWritten && (own !== undefined || claims.length === 0)) return;
-  if (claims.length > 0)
-    yield claims.every(({ slot }) => slot === JOB_SLOT) ? "a job's data" : "a replica's data";
+  if (claims.length > 0) yield "another's data";
   const isListed = hasVolume(node, volume);
   // A running task whose volume the node does not list has one with a plugin or a network address.
   const isLocal = (user: Task) => isListed !== false || user.status.state !== "running";
   const isOther = (user: Task) => user.serviceID !== task.serviceID && isLocal(user);
-  const state = copy?.state ?? "unclaimed";
   if (
-    state !== "volatile" &&
+    !isInMemory(node, volume) &&
     hasUser((user) => isOther(user) && writtenVolumesOf(user).includes(volume))
   )
     yield "a writer's use";
-  if (isListed === true && !["volatile", "unwritten", "forgotten"].includes(state)) yield "listed";
+  if (isListed === true && copy?.state !== "spare") yield "listed";
   // Readers that come before their writer gather on one node, where it joins them.
   const gathers = isOfReplica && !isWritten && writtenBy(snapshot.list("service")).has(volume);
-  if (gathers || hasUser(isOther)) yield "in use";
+  if (gathers || hasUser(isOther)) yield "no data";
   // A user may have copied files into it. Without a writer, the replicas of a reader spread.
-  if (state === "unwritten" && !isWritten && !isOfReplica) yield "read before";
+  if (spareStateOf(node, volume) === "unwritten" && !isWritten && !isOfReplica) yield "no data";
 }
 
 /** The sources of writable mounts. A damaged service may lack its spec. */

@@ -2,9 +2,10 @@
 import { onceForEach } from "../../base/data/memo.ts";
 import { canHostTasks } from "../../shared/cluster/nodes/node-state.ts";
 import type { Service, Task, VolumeClaim } from "../../shared/cluster/objects.ts";
+import { JOB_SLOT } from "../../shared/cluster/volumes/copy-records.ts";
 import { followedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store/store.ts";
-import { JOB_SLOT, locationOf, type PlacedClaim } from "./volume-claims.ts";
+import { locationOf, type PlacedClaim } from "./volume-claims.ts";
 
 /** Whether the task is a job's run that has had a volume to write to. */
 export function hasJobWritten(task: Task): boolean {

@@ -7,11 +7,13 @@ import type {
   UnusableCopy,
   VolumeMove,
 } from "../../shared/cluster/objects.ts";
+import { type VolumePlace } from "../../shared/cluster/objects.ts";
 import { mountedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
 import { findCluster } from "../store/queries/finders.ts";
 import type { Snapshot, Transaction } from "../store/store.ts";
 import { isSameHost } from "./rejoined-hosts.ts";
-import { hasClaimOn } from "./volume-claims.ts";
+import { acceptLoss, putClaims, withLeft } from "./volume-claim-writes.ts";
+import { claimantOf, hasClaimOn, placedClaims } from "./volume-claims.ts";
 
 export function volumeMoves(snapshot: Snapshot): readonly VolumeMove[] {
   return findCluster(snapshot)?.volumeMoves ?? [];
@@ -33,12 +35,44 @@ export function markOf(snapshot: Snapshot, volume: string, node: Node): Unusable
 
 /** Makes the node's copy usable again, because its mark is older than its data. */
 export function liftMark(tx: Transaction, volume: string, node: Node): void {
-  const [cluster, mark] = [findCluster(tx), markOf(tx, volume, node)];
-  if (cluster === undefined || mark === undefined) return;
-  tx.put("cluster", {
-    ...cluster,
-    unusableCopies: unusableCopies(tx).filter((copy) => copy !== mark),
-  });
+  const mark = markOf(tx, volume, node);
+  if (mark !== undefined)
+    putMarks(
+      tx,
+      unusableCopies(tx).filter((copy) => copy !== mark),
+    );
+}
+
+export function putMarks(tx: Transaction, marks: readonly UnusableCopy[]): void {
+  const cluster = findCluster(tx);
+  if (cluster !== undefined) tx.put("cluster", { ...cluster, unusableCopies: marks });
+}
+
+/** The target has all data of the source. So it gets the claims, and the source is stale. */
+export function supersedeCopy(
+  tx: Transaction,
+  volume: string,
+  { id: moveID, from, to }: Pick<VolumeMove, "id" | "from" | "to">,
+): void {
+  const isSource = ({ nodeID }: VolumePlace) => nodeID === from.nodeID;
+  const after = (place: VolumePlace) => (isSource(place) ? { ...place, ...to } : place);
+  const claims = placedClaims(tx);
+  const moved = claims.filter(
+    ({ claim, place }) => claim.volume === volume && [place, ...(claim.left ?? [])].some(isSource),
+  );
+  const claimants = moved
+    .filter(({ place }) => after(place).nodeID === to.nodeID)
+    .map(({ claim }) => claimantOf(claim));
+  putMarks(tx, [...unusableCopies(tx), { volume, place: from, state: "stale", moveID, claimants }]);
+  putClaims(
+    tx,
+    claims.map((each) =>
+      moved.includes(each)
+        ? { claim: withLeft(each.claim, each.claim.left?.map(after)), place: after(each.place) }
+        : each,
+    ),
+  );
+  acceptLoss(tx, volume, from.nodeID);
 }
 
 /** The unusable copy that keeps the task from this node. */

@@ -12,6 +12,7 @@ import {
   type VolumePlace,
 } from "../../shared/cluster/objects.ts";
 import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { JOB_SLOT } from "../../shared/cluster/volumes/copy-records.ts";
 import {
   followedVolumesOf,
   hasVolume,
@@ -23,13 +24,12 @@ import type { Snapshot } from "../store/store.ts";
 import { jobClaimsOf, latestJobCopies } from "./job-claims.ts";
 import { markOf } from "./move-marks.ts";
 import { rejoinedPlace } from "./rejoined-hosts.ts";
-import { withDoubtResolved } from "./restored-claims.ts";
+import { openLossesOn } from "./stored-records.ts";
 import { claimOn, withLeft, withoutOwnCopy } from "./volume-claim-writes.ts";
 import {
   claimKeyOf,
   claimsMadeBy,
   hasReplica,
-  JOB_SLOT,
   locationOf,
   type PlacedClaim,
   placedClaims,
@@ -70,7 +70,7 @@ export function planClaims(
     .filter(isOnDisk)
     .map((each) => onRejoinedHosts(snapshot, each))
     .flatMap((each) =>
-      exists(each) || isMissed(snapshot, each.claim, now) ? each : withoutOwnCopy(each.claim),
+      exists(each) || isMissed(snapshot, each, now) ? each : withoutOwnCopy(each.claim),
     );
   const claims = new Map(kept.map((each) => [claimKeyOf(each.claim), each]));
   const isOfReplica = ({ claim }: PlacedClaim) => hasReplica(snapshot, claim);
@@ -84,6 +84,8 @@ export function planClaims(
     else if (ofSlot.some(({ place }) => place.nodeID === held.place.nodeID)) continue;
     else if (!taken.has(replicaCopyOf(writer))) claims.set(key, movedTo(writer.place, held, now));
   }
+  for (const key of writers.map(({ claim }) => claimKeyOf(claim)))
+    claims.set(key, asRunning(snapshot, claims.get(key) as PlacedClaim));
   for (const each of latestJobCopies(snapshot).filter(exists)) {
     const key = claimKeyOf(each.claim);
     const held = claims.get(key);
@@ -96,8 +98,17 @@ export function planClaims(
     if (held !== undefined) claims.set(key, withOtherUse(held, use, now));
   }
   const all = withoutFollowingJobs(withoutSucceeded(snapshot, [...claims.values()], writers));
-  const claimed = new Set([...all.map(copyOf), ...all.map(replicaCopyOf)]);
-  return all.map((each) => withDoubtResolved(snapshot, asListed(snapshot, each, claimed)));
+  const claimed = new Set(all.map(copyOf));
+  return all.map((each) => asListed(snapshot, each, claimed));
+}
+
+/** Notes whether the running replica has one with a lower slot beside it. */
+function asRunning(snapshot: Snapshot, held: PlacedClaim): PlacedClaim {
+  const { isAdded: _before, ...claim } = held.claim;
+  for (let slot = 1; slot < claim.slot; slot++)
+    if (hasReplica(snapshot, { ...claim, slot }))
+      return { ...held, claim: { ...claim, isAdded: true } };
+  return { ...held, claim };
 }
 
 /** Undefined if the node was removed, or reports no list. */
@@ -111,10 +122,13 @@ function isListedAt(
 }
 
 /** Whether a volume has vanished under its service. A user who removes the service first wants a fresh start. */
-function isMissed(snapshot: Snapshot, claim: VolumeClaim, now: string): boolean {
+function isMissed(snapshot: Snapshot, { claim, place }: PlacedClaim, now: string): boolean {
   const service = serviceOf(snapshot, claim);
   if (claim.wasListed !== true) return false;
-  if (service === undefined) return claim.isAwaited === true;
+  const isAwaited =
+    claim.isAwaited === true ||
+    openLossesOn(snapshot.get("node", place.nodeID)).some(({ volume }) => volume === claim.volume);
+  if (service === undefined) return isAwaited;
   const isMounted = (service.spec.taskTemplate?.containerSpec?.mounts ?? [])
     .filter(isLocalVolume)
     .some(({ source = "" }) => source === claim.volume || source.includes("{{"));
@@ -123,7 +137,7 @@ function isMissed(snapshot: Snapshot, claim: VolumeClaim, now: string): boolean 
     Math.abs(Date.parse(now) - Date.parse(service.createdAt)) < REMOVAL_REPORT_MS &&
     service.previousSpec === undefined &&
     !tasks.some(({ status }) => isTaskStateAtLeast(status.state, "running"));
-  return isMounted && (claim.isAwaited === true || !isJustDeployed);
+  return isMounted && (isAwaited || !isJustDeployed);
 }
 
 /** Notes which of the claim's copies their nodes list. */
@@ -138,10 +152,7 @@ function asListed(
     const exists = isListedAt(snapshot, volume, other) ?? isMissing !== true;
     if (other.nodeID === place.nodeID) return [];
     if (other.isUnknown === true)
-      return (exists || claim.isRestored === true) &&
-        mayHaveData(snapshot, { claim, place: other }, claimed)
-        ? other
-        : [];
+      return exists && mayHaveData(snapshot, { claim, place: other }, claimed) ? other : [];
     if (exists) return other;
     // The volume that a new task creates there is another copy.
     const mayReturn =
@@ -152,16 +163,15 @@ function asListed(
   return { claim: withLeft(withOwnListing(snapshot, { claim, place }), others), place };
 }
 
-/** Whether a copy without a record may have the claim's data. The marks of a backup may be outdated. */
+/** Whether a copy without a record may have the claim's data. */
 function mayHaveData(
   snapshot: Snapshot,
   other: PlacedClaim,
   claimed: ReadonlySet<string>,
 ): boolean {
-  const { volume, isRestored } = other.claim;
+  const { volume } = other.claim;
   const node = snapshot.get("node", other.place.nodeID);
   if (isInMemory(node, volume) || spareStateOf(node, volume) !== undefined) return false;
-  if (isRestored === true) return !claimed.has(replicaCopyOf(other));
   return !claimed.has(copyOf(other)) && (node && markOf(snapshot, volume, node)) === undefined;
 }
 
@@ -194,15 +204,22 @@ function withPassedOver(snapshot: Snapshot, { claim, place }: PlacedClaim): Plac
   const isClaimed = (node: Node | undefined) =>
     node?.volumeClaims?.some((other) => other.volume === volume && other.service !== service);
   if (isClaimed(snapshot.get("node", place.nodeID)) === true) return { claim, place };
-  const task = usersAmong(snapshot.tasksOfNode(place.nodeID)).find(
-    ({ serviceAnnotations }) => serviceAnnotations.name === service,
-  );
-  const others = snapshot
-    .list("node")
-    .filter((node) => node.id !== place.nodeID && hasVolume(node, volume) === true)
-    .filter((node) => meetsExpressions(task?.spec.placement?.constraints, node))
+  return withUnknownCopies(snapshot, { claim, place }, snapshot.list("node"));
+}
+
+/** Names these nodes' copies beside the claim. `asListed` drops those that are no data. */
+export function withUnknownCopies(
+  snapshot: Snapshot,
+  { claim, place }: PlacedClaim,
+  nodes: readonly Node[],
+): PlacedClaim {
+  const { volume, left = [] } = claim;
+  const { placement } = serviceOf(snapshot, claim)?.spec.taskTemplate ?? {};
+  const others = nodes
+    .filter((node) => [place, ...left].every(({ nodeID }) => nodeID !== node.id))
+    .filter((node) => hasVolume(node, volume) && meetsExpressions(placement?.constraints, node))
     .map((node) => ({ ...locationOf(node), isUnknown: true as const }));
-  return { claim: withLeft(claim, others), place };
+  return { claim: withLeft(claim, [...left, ...others]), place };
 }
 
 function onRejoinedHosts(snapshot: Snapshot, { claim, place }: PlacedClaim): PlacedClaim {

@@ -19,15 +19,16 @@ import {
   shutDown,
 } from "../orchestrator/testing/volume-clusters.ts";
 import { findNode } from "../store/queries/finders.ts";
-import { putMarks, returnToUsableCopy } from "../volume-moves/move-writes.ts";
+import { returnToUsableCopy } from "../volume-moves/move-writes.ts";
 import { type CopyState, copyOn } from "./copies.ts";
+import { putMarks } from "./move-marks.ts";
 import { forgetCopies } from "./volume-choices.ts";
-import { locationOf } from "./volume-claims.ts";
+import { locationOf, spareStateOf } from "./volume-claims.ts";
 
 type Act = (cluster: SimulatedCluster) => Promise<unknown>;
 
-/** A copy in memory has that state throughout. */
-type State = Exclude<CopyState, "volatile">;
+/** The states, with a current copy on a removed node and both kinds of spare ones. */
+type State = Exclude<CopyState, "spare"> | "lost" | "forgotten" | "unwritten";
 
 const MINUTE_MS = 60_000;
 const DAY_MS = 86_400_000;
@@ -79,7 +80,7 @@ const STATES: Record<State, Act> = {
   missing: prune,
   lost: (cluster) => removeNode(cluster, "n1"),
   diverged: diverge,
-  unclaimed: unclaim,
+  unknown: unclaim,
   forgotten: giveUp,
   unwritten: read,
   stale: marked("stale"),
@@ -144,13 +145,13 @@ const OUTCOMES: Record<State, Row> = {
     return: "current n1",
     otherwise: "diverged n2",
   },
-  unclaimed: {
-    "n2 drained": ["current n1", "unclaimed waits"],
+  unknown: {
+    "n2 drained": ["current n1", "unknown waits"],
     "n1 removed": "none n2",
     pruned: "none n2",
     forget: "forgotten n2",
     return: "current n1",
-    otherwise: "unclaimed n2",
+    otherwise: "unknown n2",
   },
   forgotten: {
     "n2 drained": ["current n1", "forgotten waits"],
@@ -181,8 +182,11 @@ async function start(cluster: SimulatedCluster): Promise<string> {
   return nodeID ?? "waits";
 }
 
-const stateOnN1 = ({ store }: SimulatedCluster) =>
-  copyOn(store.view(), "data", "n1")?.state ?? "none";
+function stateOnN1({ store }: SimulatedCluster): string | undefined {
+  const { state = "none", node } = copyOn(store.view(), "data", "n1") ?? {};
+  if (state === "spare") return spareStateOf(node, "data");
+  return state === "current" && node === undefined ? "lost" : state;
+}
 
 for (const state of Object.keys(STATES) as State[]) {
   for (const event of Object.keys(EVENTS) as (keyof typeof EVENTS)[]) {

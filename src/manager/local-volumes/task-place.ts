@@ -9,17 +9,18 @@ import { stopMsMaxOf } from "../../shared/cluster/tasks/stop-times.ts";
 import { phaseOf } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { followedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store/store.ts";
-import { type Copy, copiesOf } from "./copies.ts";
+import { type Copy, copiesOf, copyOn } from "./copies.ts";
 import { type NewUsers, type Rank, rankedNodes } from "./copy-ranking.ts";
 import { freezeOf } from "./move-marks.ts";
-import { claimKeyOf, claimKeysOn, claimsMadeBy, hasClaimOn } from "./volume-claims.ts";
+import { unreportedNodesFor } from "./unreported-nodes.ts";
+import { claimKeyOf, claimKeysOn, claimsMadeBy, hasClaimOn, locationOf } from "./volume-claims.ts";
 import { volumePolicyOf } from "./volume-policy.ts";
 
 export type TaskPlace =
   /** No volume binds the task. */
   | { readonly kind: "free" }
   | { readonly kind: "wait"; readonly reason: "move"; readonly move: VolumeMove }
-  | { readonly kind: "wait"; readonly reason: "missing" | "restore"; readonly copy: Copy }
+  | { readonly kind: "wait"; readonly reason: "missing" | "unreported"; readonly copy: Copy }
   | {
       readonly kind: "run";
       /** The nodes with the data. They are equally good. */
@@ -37,14 +38,25 @@ export function placeOf(snapshot: Snapshot, task: Task, newUsers?: NewUsers): Ta
   if (move !== undefined) return { kind: "wait", reason: "move", move };
   if (followedVolumesOf(task).length === 0) return FREE;
   const policy = volumePolicyOf(snapshot, task.serviceAnnotations.labels);
+  for (const { name: volume, isWritten } of followedVolumesOf(task)) {
+    const [node] = isWritten ? unreportedNodesFor(snapshot, task, volume) : [];
+    // The wait for the node with the claimed copy has its own advice.
+    if (node === undefined || homesOf(snapshot, task).some((home) => home.unreported)) continue;
+    const copy: Copy = {
+      volume,
+      place: locationOf(node),
+      node,
+      state: "unknown",
+      claims: [],
+      leftBy: [],
+    };
+    return { kind: "wait", reason: "unreported", copy: copyOn(snapshot, volume, node.id) ?? copy };
+  }
   const needed = policy === "leave" ? [] : neededCopiesOf(snapshot, task);
   // A move may be filling the missing copy again.
   const isMissing = ({ state }: Copy) => state === "missing" || state === "partial";
   const [missing] = needed.find((copies) => copies.every(isMissing)) ?? [];
   if (missing !== undefined) return { kind: "wait", reason: "missing", copy: missing };
-  const isRestored = ({ claims }: Copy) => claims.every((claim) => claim.isRestored === true);
-  const [restored] = needed.find((copies) => copies.every(isRestored)) ?? [];
-  if (restored !== undefined) return { kind: "wait", reason: "restore", copy: restored };
   const allowed = snapshot
     .list("node")
     .filter((node) => isAllowed(task, node) || (policy !== "leave" && hasClaimOn(node, task)));

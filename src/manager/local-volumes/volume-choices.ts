@@ -10,16 +10,18 @@ import {
   type VolumePlace,
 } from "../../shared/cluster/objects.ts";
 import { isInPhase, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { JOB_SLOT } from "../../shared/cluster/volumes/copy-records.ts";
 import {
   followedVolumesOf,
   hasVolume,
-  mountedVolumesOf,
+  mountedVolumesOn,
 } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot, Transaction } from "../store/store.ts";
 import { copyOn } from "./copies.ts";
 import { dataElsewhere } from "./data-elsewhere.ts";
 import { dismiss, mayBeReplaced } from "./dismissals.ts";
 import { isUsing } from "./plan-claims.ts";
+import { exempt, isWaived } from "./unreported-nodes.ts";
 import {
   claimOn,
   putClaims,
@@ -30,7 +32,6 @@ import {
 import {
   claimantOf,
   hasReplica,
-  JOB_SLOT,
   locationOf,
   type PlacedClaim,
   placedClaims,
@@ -68,13 +69,15 @@ export function returnToCopy(tx: Transaction, volume: string, node: Node): void 
     .filter((task) => isUser(task, volume) && task.nodeID !== node.id)
     .filter((task) => (homeOf(claims, task, volume) ?? place).nodeID === node.id)
     .filter((task) => dataElsewhere(tx, claims, task, volume).some(isThere));
-  if (moving.length === 0 && returning.length === 0) {
+  const endsWait = tx.list("node").some((each) => each.unreported && !isWaived(each, volume));
+  if (moving.length === 0 && returning.length === 0 && !endsWait) {
     throw new NotFoundError(
       `no task can return to volume ${volume} on ${place.name}: see 'weft volume ls'`,
     );
   }
   for (const task of moving) checkTakes(node, tx.get("service", task.serviceID));
   putClaims(tx, claims);
+  exempt(tx, [{ volume }, ...returning.map(({ claim }) => ({ volume: claim.volume }))]);
   // A task that is still stopping would be recorded as the writer of another copy.
   const stopping = tx
     .list("task")
@@ -82,8 +85,7 @@ export function returnToCopy(tx: Transaction, volume: string, node: Node): void 
   for (const task of [...moving, ...stopping]) dismiss(tx, task);
   for (const { claim, place: old } of returning)
     for (const { nodeID } of [old, ...(claim.left ?? [])])
-      if (copyOn(tx, claim.volume, nodeID)?.leftBy.length === 0)
-        putForgotten(tx, claim.volume, nodeID);
+      if (!copyOn(tx, claim.volume, nodeID)?.leftBy.length) putForgotten(tx, claim.volume, nodeID);
 }
 
 /**
@@ -108,7 +110,7 @@ export function claimsReturningTo(
     const live = claims.filter(({ claim }) => hasReplica(snapshot, claim));
     const candidates = live.length > 0 ? live : claims;
     const there = candidates.filter(({ place }) => isThere(place));
-    if (there.length > 0) return there.filter(({ claim }) => claim.isRestored === true);
+    if (there.length > 0) return [];
     // A service that only shares the present copy follows. Any other service stays.
     const follows = ({ place }: PlacedClaim) =>
       !isKnown || all.some((other) => hasLeftIt(other) && other.place.nodeID === place.nodeID);
@@ -123,10 +125,7 @@ export function claimsReturningTo(
 function urgency(snapshot: Snapshot, { claim, place }: PlacedClaim, target: Node): number {
   if (place.name === locationOf(target).name) return 2;
   const node = snapshot.get("node", place.nodeID);
-  return node !== undefined &&
-    canHostTasks(node) &&
-    hasVolume(node, claim.volume) !== false &&
-    claim.isRestored !== true
+  return node !== undefined && canHostTasks(node) && hasVolume(node, claim.volume) !== false
     ? 0
     : 1;
 }
@@ -148,6 +147,7 @@ function homeOf(
 /** Ends the claims on these nodes' copies. A task on an absent one of them does not take its slot back. */
 export function forgetCopies(tx: Transaction, volume: string, nodeIDs: ReadonlySet<string>): void {
   forgetLeftCopies(tx, volume, nodeIDs);
+  exempt(tx, [{ volume }], nodeIDs);
   const claims = placedClaims(tx).flatMap((each) =>
     each.claim.volume === volume && nodeIDs.has(each.place.nodeID)
       ? withoutOwnCopy(each.claim)
@@ -170,7 +170,7 @@ export function isCopyInUse(snapshot: Snapshot, volume: string, nodeID: string):
   const isPlaced = (task: Task) => isInPhase(task, "starting", "running", "stopping");
   return snapshot
     .tasksOfNode(nodeID)
-    .some((task) => isPlaced(task) && mountedVolumesOf(task).includes(volume));
+    .some((task) => isPlaced(task) && mountedVolumesOn(node, task).includes(volume));
 }
 
 /** Gives up the writes of the replicas that have left these copies. Other tasks may continue to use them. */

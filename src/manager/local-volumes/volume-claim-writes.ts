@@ -38,9 +38,20 @@ export function putSpareCopies(tx: Transaction, node: Node, copies: readonly Spa
 
 /** Records that the node's copy was given up, unless a replica has its data there. */
 export function putForgotten(tx: Transaction, volume: string, nodeID: string): void {
+  acceptLoss(tx, volume, nodeID);
   const node = tx.get("node", nodeID);
   if (node === undefined || hasVolume(node, volume) !== true || claimsOn(node).has(volume)) return;
   putSpareCopies(tx, node, [...(node.spareCopies ?? []), { volume, state: "forgotten" }]);
+}
+
+/** Gives up the node's missing copies of the volume, also for the case that they return. */
+export function acceptLoss(tx: Transaction, volume: string, nodeID: string): void {
+  const node = tx.get("node", nodeID);
+  if (node?.copyRecords === undefined) return;
+  const copyRecords = node.copyRecords.map((each) =>
+    each.volume === volume && each.isMissing ? { ...each, loss: "accepted" as const } : each,
+  );
+  tx.put("node", { ...node, copyRecords });
 }
 
 export function withLeft(before: VolumeClaim, left: readonly VolumePlace[] = []): VolumeClaim {

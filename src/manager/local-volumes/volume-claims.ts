@@ -9,6 +9,7 @@ import type {
   VolumePlace,
 } from "../../shared/cluster/objects.ts";
 import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { JOB_SLOT } from "../../shared/cluster/volumes/copy-records.ts";
 import { followedVolumesOf, hasVolume } from "../../shared/cluster/volumes/local-volumes.ts";
 import { findCluster } from "../store/queries/finders.ts";
 import type { Snapshot } from "../store/store.ts";
@@ -17,9 +18,6 @@ export interface PlacedClaim {
   readonly claim: VolumeClaim;
   readonly place: VolumePlace;
 }
-
-/** The slot in a job's claim. Those of replicas begin with 1. */
-export const JOB_SLOT = 0;
 
 const NONE: readonly PlacedClaim[] = [];
 
@@ -47,7 +45,10 @@ const byService = onceForEach((claims: readonly PlacedClaim[]) =>
 );
 
 /** Undefined while the claim's service is removed. */
-export function serviceOf(snapshot: Snapshot, { service }: VolumeClaim): Service | undefined {
+export function serviceOf(
+  snapshot: Snapshot,
+  { service }: Pick<VolumeClaim, "service">,
+): Service | undefined {
   return byName(snapshot.list("service")).get(service);
 }
 

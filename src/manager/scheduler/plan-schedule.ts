@@ -15,6 +15,7 @@ import {
 import { followedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
 import { withRequiredVolumes } from "../local-volumes/closed-copies.ts";
 import { NewUsers } from "../local-volumes/copy-ranking.ts";
+import { withTurn } from "../local-volumes/stored-records.ts";
 import { placeOf, type TaskPlace } from "../local-volumes/task-place.ts";
 import { hasClaimOn } from "../local-volumes/volume-claims.ts";
 import type { Snapshot } from "../store/store.ts";
@@ -31,7 +32,7 @@ const PENDING_MESSAGE = "pending task scheduling";
 export const AWAITS_HOME = "waiting for the node with its volume";
 const AWAITS_COPY = {
   missing: "waiting for its missing volume",
-  restore: "waiting for the newest copy of its volume",
+  unreported: "waiting for a node that may have its volume",
 };
 
 export interface SchedulePlan {
@@ -218,7 +219,9 @@ class ServiceGroup {
   }
 
   #assigned(task: Task, info: NodeInfo, now: string): Task {
-    const placed = withRequiredVolumes(this.#init.snapshot, assigned(task, info, now), info.node);
+    const { snapshot } = this.#init;
+    const inTurn = withTurn(snapshot, assigned(task, info, now), info.node);
+    const placed = withRequiredVolumes(snapshot, inTurn, info.node);
     this.#init.newUsers.add(placed);
     const volumes = this.#init.volumes.choose(task, info.node) ?? [];
     if (volumes.length === 0) return placed;

@@ -5,11 +5,11 @@ import { Reconciler, type Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { UnusableCopy, VolumeMove } from "../../shared/cluster/objects.ts";
 import { hasVolume } from "../../shared/cluster/volumes/local-volumes.ts";
-import { isCopyOn, unusableCopies, volumeMoves } from "../local-volumes/move-marks.ts";
+import { isCopyOn, putMarks, unusableCopies, volumeMoves } from "../local-volumes/move-marks.ts";
 import { claimsOn } from "../local-volumes/volume-claims.ts";
 import type { Snapshot, Store, Transaction } from "../store/store.ts";
 import { isPlaced, usersOn } from "./move-users.ts";
-import { endMove, putMarks } from "./move-writes.ts";
+import { endMove } from "./move-writes.ts";
 
 /** A move ends this long after its last renewal. Its stopped tasks then start at the source. */
 export const MOVE_LEASE_MS = 30_000;

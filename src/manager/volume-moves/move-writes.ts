@@ -6,22 +6,21 @@ import {
   type Node,
   type UnusableCopy,
   type VolumeMove,
-  type VolumePlace,
 } from "../../shared/cluster/objects.ts";
 import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
-import { copyOn } from "../local-volumes/copies.ts";
 import {
   isCopyOn,
-  liftMark,
   markOf,
+  putMarks,
+  supersedeCopy,
   unusableCopies,
   volumeMoves,
 } from "../local-volumes/move-marks.ts";
+import { recordOn } from "../local-volumes/stored-records.ts";
 import { returnToCopy } from "../local-volumes/volume-choices.ts";
 import { putClaims, withLeft } from "../local-volumes/volume-claim-writes.ts";
 import {
   claimantOf,
-  claimsOn,
   locationOf,
   type PlacedClaim,
   placedClaims,
@@ -74,24 +73,25 @@ export function advanceMove(tx: Transaction, id: string, wanted?: MovePhase): vo
 }
 
 function exchangeCopies(tx: Transaction, move: VolumeMove): void {
-  const { id: moveID, volumes, from, to } = move;
-  const ofSource = claimsOn(findNode(tx, from.nodeID));
-  const stale = volumes.map((volume): UnusableCopy => {
-    const claimants = (ofSource.get(volume) ?? []).map(claimantOf);
-    return { volume, place: from, state: "stale", moveID, claimants };
-  });
-  putMarks(tx, [...marksBesideTarget(tx, move), ...stale]);
-  const after = (place: VolumePlace) =>
-    place.nodeID === from.nodeID ? { ...place, ...to } : place;
-  const claims = placedClaims(tx).map(({ claim, place }) =>
-    volumes.includes(claim.volume)
-      ? { claim: withLeft(claim, claim.left?.map(after)), place: after(place) }
-      : { claim, place },
-  );
-  putClaims(tx, claims);
+  const { volumes, from, to } = move;
+  putMarks(tx, marksBesideTarget(tx, move));
+  for (const volume of volumes) {
+    supersedeCopy(tx, volume, move);
+    handLineage(tx, volume, move);
+  }
   // These are pending, so no node has received them.
   for (const task of usersOn(tx, from.nodeID, volumes).filter(isWanted))
     tx.put("task", { ...task, nodeID: to.nodeID });
+}
+
+/** The target records the source's generations before its next writer starts. */
+function handLineage(tx: Transaction, volume: string, { from, to }: VolumeMove): void {
+  const [source, target] = [findNode(tx, from.nodeID), findNode(tx, to.nodeID)];
+  const record = recordOn(source, volume);
+  const earlier = record ?? source.movedCopies?.find((each) => each.volume === volume);
+  const continues = [...(earlier?.continues ?? []), ...(record ? [record.generation] : [])];
+  const others = (target.movedCopies ?? []).filter((each) => each.volume !== volume);
+  tx.put("node", { ...target, movedCopies: [...others, { volume, continues }] });
 }
 
 /** Ends the freeze and removes the temporary objects. The marks stay. */
@@ -120,9 +120,6 @@ export function returnToUsableCopy(
   const place = locationOf(node);
   if (volumeMoves(tx).some(({ volumes }) => volumes.includes(volume)))
     throw new ConflictError(`volume ${volume} is moving: wait for the end of 'weft volume move'`);
-  // A mark from a backup may be older than the copy's data.
-  if (copyOn(tx, volume, node.id)?.leftBy.some(({ claim }) => claim.isRestored))
-    liftMark(tx, volume, node);
   const mark = markOf(tx, volume, node);
   if (mark === undefined) return returnToCopy(tx, volume, node);
   if (mark.state === "partial" || !isForced) {
@@ -159,11 +156,6 @@ function marksBesideTarget(
   return unusableCopies(snapshot).filter(
     (copy) => !(volumes.includes(copy.volume) && isCopyOn(snapshot, copy, target)),
   );
-}
-
-export function putMarks(tx: Transaction, marks: readonly UnusableCopy[]): void {
-  const cluster = findCluster(tx);
-  if (cluster !== undefined) tx.put("cluster", { ...cluster, unusableCopies: marks });
 }
 
 function putMoves(tx: Transaction, moves: readonly VolumeMove[]): void {

@@ -40,6 +40,7 @@ import type { KeeperClient } from "../keeper/protocol.ts";
 import type { HttpProxy } from "../proxy/proxy.ts";
 import { AgentFiles } from "./agent-files.ts";
 import { NodeAttachments } from "./attachments.ts";
+import { CopyRecorder } from "./copy-recorder.ts";
 import { DeviceWatch } from "./device-watch.ts";
 import { NetworkSweeper } from "./engine-networks.ts";
 import { type FactReader, type FactsOf, FactTable, type Writers } from "./facts.ts";
@@ -157,6 +158,7 @@ export class Agent implements Startable, SessionHandler {
   readonly encryptor: NodeEncryptor;
   readonly #stateFiles: AgentFiles;
   readonly #volumes: NodeVolumes;
+  readonly #copies: CopyRecorder;
   readonly #logs: TaskLogs;
   readonly queries: NodeQueries;
   readonly departure: NodeDeparture;
@@ -190,6 +192,10 @@ export class Agent implements Startable, SessionHandler {
     const ports = new NodePorts({ ...sharedWith("NodePorts"), link });
     this.#files = new TaskFiles({ ...shared, directory: init.secretsDir });
     this.#volumes = new NodeVolumes(sharedWith("NodeVolumes"), join(init.dataDir, "agent"));
+    this.#copies = new CopyRecorder(
+      { ...sharedWith("CopyRecorder"), hostname: init.hostname },
+      init.dataDir,
+    );
     this.reports = new SessionReports(facts);
     this.#announcement = new OwnAnnouncement(shared);
     this.#datapath = datapath;
@@ -210,6 +216,7 @@ export class Agent implements Startable, SessionHandler {
       files: this.#files,
       mask: this.#mask,
       volumes: this.#volumes,
+      copies: this.#copies,
       traffic: new TrafficWatch({
         reader: processes,
         facts,
@@ -227,6 +234,7 @@ export class Agent implements Startable, SessionHandler {
     this.#surviving = new SurvivingTasks(sharedWith("SurvivingTasks"));
     this.#describer = new NodeDescriber({
       ...sharedWith("NodeDescriber"),
+      copies: this.#copies,
       hostname: init.hostname,
     });
     this.encryptor = new NodeEncryptor({
@@ -264,6 +272,12 @@ export class Agent implements Startable, SessionHandler {
   async start(): Promise<void> {
     await this.#volumes.start();
     const saved = await this.#stateFiles.read();
+    this.#copies.start(
+      saved?.tasks.filter(
+        ({ id }) =>
+          saved.statuses[id]?.state === "running" || saved.statuses[id]?.state === "starting",
+      ) ?? [],
+    );
     if (saved !== undefined) {
       const isEncrypted = await this.#datapath.hasEncryptedTunnel();
       const { statuses, drainingSince = {}, mesh, runtime } = saved;
@@ -296,6 +310,7 @@ export class Agent implements Startable, SessionHandler {
       () => this.attachments.stop(),
       () => this.worker.stop(),
       () => this.#volumes.stop(),
+      () => this.#copies.stop(),
       () => this.#silent.stop(),
       () => this.#applier.stop(),
       () => this.#proxy.stop(),

@@ -21,6 +21,7 @@ import type {
   Task,
   TaskStatus,
 } from "../../shared/cluster/objects.ts";
+import { type CopyRecord } from "../../shared/cluster/objects.ts";
 import type { Mesh } from "../../shared/mesh/mesh.ts";
 import type { TaskAssignment, TunnelKeys } from "../../shared/protocol/assignment.ts";
 import type { NodeCertificates } from "../../shared/protocol/host-certificates.ts";
@@ -44,6 +45,8 @@ export interface NodeFacts {
   readonly isEngineStopping: boolean;
   /** How often the Engine has reported a new or removed volume. */
   readonly volumeEvents: number;
+  /** Who has written each local volume. */
+  readonly copyRecords: readonly CopyRecord[];
   /** The host shuts down in order. */
   readonly isShuttingDown: boolean;
   /** Corrections of the managers' endpoints: the nodes' own announcements, and the results of this node's probes. */
@@ -169,6 +172,7 @@ export interface Writers {
     | "tunnelBroken"
     | "certificates";
   Worker: "tasks" | "engineContact" | "isEngineStopping" | "volumeEvents";
+  CopyRecorder: "copyRecords";
   NodeDeparture: "isShuttingDown";
   KeeperLink: "endpoints" | "portResults";
   NodePorts: "claims";
@@ -213,6 +217,7 @@ const NOTHING_KNOWN: NodeFacts = {
   engineContact: { state: "unknown" },
   isEngineStopping: false,
   volumeEvents: 0,
+  copyRecords: [],
   isShuttingDown: false,
   announced: new Map(),
   endpoints: undefined,

@@ -2,6 +2,7 @@
 import { type Clock, within } from "../../base/clock.ts";
 import { Reconciler } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
+import { type CopyRecord, type NodeDescription } from "../../shared/cluster/objects.ts";
 import type { Engine, VolumeNames } from "../engine/engine.ts";
 
 /** A description has at most 64 KB. A longer list is not reported, and managers go by the node's tasks alone. */
@@ -11,7 +12,7 @@ const LIST_MS_MAX = 2_000;
 const RETRY_MS = 5_000;
 
 export interface LocalVolumeListComponents {
-  readonly engine: Engine;
+  readonly copies: Pick<Engine, "localVolumes">;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -21,13 +22,13 @@ export class LocalVolumeList {
   readonly #reconciler: Reconciler;
   #names: VolumeNames = {};
 
-  constructor({ engine, clock, log }: LocalVolumeListComponents, onListed: () => void) {
+  constructor({ copies, clock, log }: LocalVolumeListComponents, onListed: () => void) {
     this.#clock = clock;
     this.#reconciler = new Reconciler({
       clock,
       retryMs: RETRY_MS,
       pass: async () => {
-        const names = await engine.localVolumes();
+        const names = await copies.localVolumes();
         this.#names = JSON.stringify(names).length > LIST_BYTES_MAX ? {} : names;
         onListed();
       },
@@ -35,8 +36,14 @@ export class LocalVolumeList {
     });
   }
 
-  get names(): VolumeNames {
-    return this.#names;
+  /** The names, and the last records that fit beside them. */
+  reportWith(records: readonly CopyRecord[]): VolumeNames & Pick<NodeDescription, "copyRecords"> {
+    let bytes = JSON.stringify(this.#names).length;
+    const dropped = records.findLastIndex((record) => {
+      bytes += JSON.stringify(record).length;
+      return bytes > LIST_BYTES_MAX;
+    });
+    return { ...this.#names, copyRecords: records.slice(dropped + 1) };
   }
 
   /** Never rejects. */

@@ -33,6 +33,7 @@ export interface NodeDescriberComponents {
   readonly facts: FactsOf<"NodeDescriber">;
   readonly hostname: string;
   readonly engine: Engine;
+  readonly copies: Pick<Engine, "localVolumes">;
   readonly clock: Clock;
   readonly log: Logger;
   readonly interfaces?: (() => Interfaces) | undefined;
@@ -70,6 +71,7 @@ export class NodeDescriber implements Startable {
         "encryption",
         "csi",
         "volumes",
+        "copyRecords",
         "devices",
         "uplinkMTU",
         "surviving",
@@ -211,7 +213,7 @@ export class NodeDescriber implements Startable {
       ...present({ floating, isShuttingDown: facts.now.isShuttingDown }),
       ...present({ isEngineStopping: facts.now.isEngineStopping }),
       ...defined({ runtimeProblem, survivingTasks }),
-      ...this.#localVolumes.names,
+      ...this.#localVolumes.reportWith(facts.now.copyRecords),
       ...present({ failingRoutes, hiddenRoutes, hostProblems, kernelProblems, proxyProblems }),
     };
     if (JSON.stringify(next) !== JSON.stringify(description)) facts.set("description", next);

@@ -156,6 +156,8 @@ export type EngineEvent =
 export type VolumeNames = Pick<NodeDescription, "localVolumes" | "memoryVolumes">;
 
 export interface EngineVolume {
+  /** Tells the volume from an earlier one of its name. Absent unless its data is on this host's disks. */
+  readonly identity?: string;
   readonly driver: string;
   readonly options: Readonly<Record<string, string | undefined>>;
   readonly labels: Readonly<Record<string, string | undefined>>;

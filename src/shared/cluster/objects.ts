@@ -9,6 +9,7 @@
 export type * from "./objects/autoscaling.ts";
 export * from "./objects/cluster.ts";
 export * from "./objects/container-spec.ts";
+export * from "./objects/copy-record.ts";
 export type * from "./objects/meta.ts";
 export type * from "./objects/network.ts";
 export * from "./objects/node.ts";

@@ -126,6 +126,24 @@ test("a database stays with its volume, has one writer, and reports a move", {
   await n1.execOk(["umount", VOLUMES]);
   await n1.startEngine();
   assert.equal((await inside(await database(), "cat /data/rows")).trim(), "row");
+  assert.doesNotMatch((await weft(n1, "why", "shop_db")).stdout, /without its data/);
+
+  // A volume that is created again is another copy.
+  await inside(await database(), "touch /data/go");
+  await swarm.docker("service", "scale", "--detach", "shop_db=0");
+  await until(
+    async () => {
+      await n1.engineOk(["container", "prune", "--force"]);
+      await n1.engine(["volume", "rm", "shop_data"]);
+      return (await n1.engineOk(["volume", "ls", "-q"])).trim() === "";
+    },
+    { what: "the removal of the volume", timeoutMs: WAIT_MS },
+  );
+  await n1.engineOk(["volume", "create", "shop_data"]);
+  await swarm.docker("service", "scale", "--detach", "shop_db=1");
+  await shows(/volume shop_data was replaced on n1/, "why", "shop_db");
+  await weft(n1, "volume", "forget", "shop_data", "n1");
+  assert.doesNotMatch((await weft(n1, "why", "shop_db")).stdout, /without its data/);
 
   await n1.engineOk(["volume", "create", "files"]);
   const mount = "src=files,dst=/files,volume-opt=type=tmpfs,volume-opt=device=tmpfs";

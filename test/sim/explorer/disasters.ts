@@ -6,9 +6,9 @@ import {
   returnToNamedCopy,
 } from "../../../src/daemon/api/weft/volumes/volumes.ts";
 import { setNodeReachable } from "../../../src/manager/dispatcher/nodes/node-writes.ts";
-import { markRestored } from "../../../src/manager/local-volumes/restored-claims.ts";
 import { findNode } from "../../../src/manager/store/queries/finders.ts";
 import type { Snapshot, Transaction } from "../../../src/manager/store/store.ts";
+import { NODE_FEATURES } from "../../../src/shared/cluster/nodes/node-features.ts";
 import type { Node } from "../../../src/shared/cluster/objects.ts";
 import { makeNode } from "../../../src/shared/cluster/testing/factories.ts";
 import {
@@ -120,17 +120,20 @@ export class Disasters {
       for (const { id } of tx.list(kind)) tx.delete(kind, id);
       for (const object of this.#backup.list(kind)) tx.put(kind, object);
     }
-    markRestored(tx);
     // This store continues to count its revisions. A restored one begins at the backup's.
+    const unreported = { revision: this.#backup.revision, exemptions: [] };
     for (const node of tx.list("node"))
-      tx.put("node", { ...node, backupRevision: this.#backup.revision });
+      tx.put("node", { ...node, status: { ...node.status, state: "unknown" }, unreported });
     for (const { id } of down) this.#cluster.hosts.change(tx, id, { state: "down" });
   }
 
   async #report(id: string, hostname: string): Promise<void> {
     const { hosts, store } = this.#cluster;
     const localVolumes = hosts.volumes.has(id) ? ["data"] : [];
-    const { description = assert.fail() } = makeNode({ hostname, description: { localVolumes } });
+    const { description = assert.fail() } = makeNode({
+      hostname,
+      description: { localVolumes, features: NODE_FEATURES, copyRecords: hosts.recordsOf(id) },
+    });
     await setNodeReachable(store, id, { description, writers: this.#writers.get(id) ?? [] });
   }
 

@@ -2,8 +2,11 @@
 
 import type { Clock } from "../../../src/base/clock.ts";
 import { present } from "../../../src/base/data/defined.ts";
+import { takeReport } from "../../../src/manager/local-volumes/copy-reports.ts";
 import type { Snapshot, Transaction } from "../../../src/manager/store/store.ts";
+import { NODE_FEATURES } from "../../../src/shared/cluster/nodes/node-features.ts";
 import {
+  type CopyRecord,
   isTaskStateAtLeast,
   isTerminal,
   type Node,
@@ -12,6 +15,8 @@ import {
   type TaskState,
 } from "../../../src/shared/cluster/objects.ts";
 import { isWanted } from "../../../src/shared/cluster/tasks/task-lifecycle.ts";
+import { withWriter } from "../../../src/shared/cluster/volumes/copy-records.ts";
+import { followedVolumesOf } from "../../../src/shared/cluster/volumes/local-volumes.ts";
 import { DATA } from "./shapes.ts";
 
 export const NODE_IDS = ["n1", "n2", "n3"];
@@ -41,6 +46,9 @@ export class Hosts {
   readonly volumes = new Map<string, Set<number>>();
   /** The time at which each rebooting host is back. */
   readonly reboots = new Map<string, number>();
+  /** Each node's records of its copies. A copy's identity is its place among `#copies`. */
+  readonly records = new Map<string, readonly CopyRecord[]>();
+  readonly #copies: Set<number>[] = [];
   readonly #sinceMs = new Map<string, number>();
   readonly #clock: Clock;
 
@@ -61,11 +69,26 @@ export class Hosts {
       status: { ...node.status, state: state ?? node.status.state },
       description: {
         ...description,
-        ...(isSilent ? {} : { localVolumes }),
+        ...(isSilent ? {} : { localVolumes, features: NODE_FEATURES }),
         ...present({ isShuttingDown: this.reboots.has(id) }),
       },
     });
+    if (!isSilent) takeReport(tx, node, this.recordsOf(id));
     if (state === "down") this.interrupt(id);
+  }
+
+  recordsOf(id: string): readonly CopyRecord[] {
+    return (this.records.get(id) ?? []).map(({ isMissing: _before, ...record }) => ({
+      ...record,
+      ...present({ isMissing: record.identity !== this.#identityOn(id) }),
+    }));
+  }
+
+  #identityOn(id: string): string {
+    const rows = this.volumes.get(id);
+    if (rows === undefined) return "none";
+    if (!this.#copies.includes(rows)) this.#copies.push(rows);
+    return String(this.#copies.indexOf(rows));
   }
 
   /** The daemon reports the end of its tasks before the host is down. */
@@ -116,6 +139,11 @@ export class Hosts {
     const hasContainer = state === "ready" || state === "starting";
     if (hasContainer && task.spec.containerSpec.mounts?.length && !this.volumes.has(nodeID)) {
       this.volumes.set(nodeID, new Set());
+      this.change(tx, nodeID, {});
+    }
+    if (state === "starting" && followedVolumesOf(task).some(({ isWritten }) => isWritten)) {
+      const copy = { volume: DATA.source, identity: this.#identityOn(nodeID), generation: id };
+      this.records.set(nodeID, withWriter(this.recordsOf(nodeID), task, copy));
       this.change(tx, nodeID, {});
     }
   }

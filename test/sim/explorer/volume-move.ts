@@ -37,10 +37,11 @@ export function beginVolumeMove(cluster: ExploredCluster, tx: Transaction): void
 /** Asks for the next phase. The command ends after the last one, or after a refusal. */
 export async function continueVolumeMoves({ store, hosts }: ExploredCluster): Promise<void> {
   for (const { id, phase, from, to } of volumeMoves(store.view())) {
-    const isCopying =
-      (phase === "copying" || phase === "stopped") &&
-      [from, to].every(({ nodeID }) => hosts.volumes.has(nodeID));
-    if (isCopying) hosts.volumes.set(to.nodeID, new Set(hosts.volumes.get(from.nodeID)));
+    const [source, target] = [from, to].map(({ nodeID }) => hosts.volumes.get(nodeID));
+    if ((phase === "copying" || phase === "stopped") && source && target) {
+      target.clear();
+      for (const row of source) target.add(row);
+    }
     const next = MOVE_PHASES[MOVE_PHASES.indexOf(phase) + 1];
     try {
       await store.update((tx) =>

@@ -1,8 +1,9 @@
 /** The actions on hosts: outages, disks, snapshots, restores and new installations. */
 import { CONTENT } from "../../../src/daemon/recovery/backup-archive.ts";
 import { continueFromBackup } from "../../../src/daemon/recovery/restore.ts";
+import { COPY_RECORDS_FILE } from "../../../src/node/agent/copy-recorder.ts";
 import { Violation } from "../cluster/checks/check.ts";
-import { takeSnapshot } from "../cluster/managers/snapshots.ts";
+import { restoreFiles, takeSnapshot } from "../cluster/managers/snapshots.ts";
 import { DATA_DIR } from "../cluster/node.ts";
 import { join, LISTEN_ADDR, removeNode } from "../cluster/operations/nodes.ts";
 import type { Action, Actions } from "./action.ts";
@@ -164,7 +165,7 @@ async function backUp(site: Site): Promise<void> {
 function restore(site: Site): Promise<void> {
   const { node } = site.manager;
   return whileOff(site, site.manager, async () => {
-    site.backup?.();
+    restoreFiles(node, () => site.backup?.());
     removeState(site.manager, CONTENT);
     node.powerOn();
     node.daemon?.kill();
@@ -178,7 +179,8 @@ function restore(site: Site): Promise<void> {
 function removeState({ node }: SiteHost, kept: readonly string[] = []): void {
   const files = node.host.disk.filesAt(DATA_DIR);
   for (const name of files.readdir(DATA_DIR))
-    if (!kept.includes(name)) files.rm(`${DATA_DIR}/${name}`, { recursive: true });
+    if (![...kept, COPY_RECORDS_FILE].includes(name))
+      files.rm(`${DATA_DIR}/${name}`, { recursive: true });
   files.fsync(files.open(DATA_DIR));
   node.engine.containers.clear();
 }

@@ -166,7 +166,7 @@ test("a reader of two writers on different nodes is told to move a volume", asyn
   assert.deepEqual(route.volumes, ["logs"]);
 });
 
-test("the copy of a removed replica is a remark, and the remaining replica can take it", async () => {
+test("the copy of a removed replica is a problem, and the remaining replica can take it", async () => {
   await using cluster = await stayingCluster(["n1", "n2"]);
   await deploy(cluster, "db", { mode: { replicated: { replicas: 2 } } });
   await cluster.changeNode("n1", { availability: "drain" });
@@ -177,8 +177,8 @@ test("the copy of a removed replica is a remark, and the remaining replica can t
     0,
   )(snapshot.get("service", "db") ?? assert.fail());
   assert.deepEqual(
-    [causes, remarks],
-    [[], ["volume data also exists on n1, where no task uses it"]],
+    [causes.map(({ problem }) => problem), remarks],
+    [["volume data has other writes on n1, where no task uses it"], []],
   );
   await cluster.store.update((tx) => returnToCopy(tx, "data", findNode(tx, "n1")));
   await cluster.settle();

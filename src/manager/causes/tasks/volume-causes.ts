@@ -16,6 +16,7 @@ import {
   isWanted,
   phaseOf,
 } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { JOB_SLOT } from "../../../shared/cluster/volumes/copy-records.ts";
 import {
   followedVolumesOf,
   hasVolume,
@@ -23,20 +24,16 @@ import {
   useText,
 } from "../../../shared/cluster/volumes/local-volumes.ts";
 import type { ClosedCopy } from "../../local-volumes/closed-copies.ts";
-import { type Copy, copiesOf, divergedCopiesOf } from "../../local-volumes/copies.ts";
+import { type Copy, divergedCopiesOf } from "../../local-volumes/copies.ts";
 import { dataElsewhere } from "../../local-volumes/data-elsewhere.ts";
 import { namesakesOf } from "../../local-volumes/rejoined-hosts.ts";
-import { unreportedNodes } from "../../local-volumes/restored-claims.ts";
-import { placeOf, type TaskPlace } from "../../local-volumes/task-place.ts";
-import { claimsReturningTo, isCopyInUse } from "../../local-volumes/volume-choices.ts";
+import { homesOf, placeOf, type TaskPlace } from "../../local-volumes/task-place.ts";
+import { unreportedNodesFor } from "../../local-volumes/unreported-nodes.ts";
 import {
   claimantOf,
   claimantsIn,
   claimsMadeBy,
   claimsOn,
-  hasReplica,
-  JOB_SLOT,
-  leftCopiesOf,
   locationOf,
   type PlacedClaim,
   placedClaims,
@@ -52,6 +49,7 @@ import { returnOrRemovalFix } from "../nodes/node-causes.ts";
 import { removalFix } from "../nodes/node-removal.ts";
 import { merged, nodeOf, type Subject, type TaskCause } from "../subject.ts";
 import { namesOf, nodeName, slotName, someOf } from "../words.ts";
+import { lostCopies, unusedCopies } from "./unused-copies.ts";
 import {
   awaitedCopiesOf,
   choiceOf,
@@ -69,7 +67,7 @@ export function volumeCauses(subject: Subject): readonly Cause[] {
       withoutData(snapshot, task) ??
       awaitingWriter(snapshot, task),
   );
-  return [...ofTasks, ...unreportedCopies(subject), ...unusedCopies(subject)];
+  return [...ofTasks, ...unnamedCopies(subject), ...unusedCopies(subject), ...lostCopies(subject)];
 }
 
 function awaitingPlace(snapshot: Snapshot, task: Task): TaskCause | undefined {
@@ -78,46 +76,21 @@ function awaitingPlace(snapshot: Snapshot, task: Task): TaskCause | undefined {
   if (place.kind === "free") return undefined;
   if (place.kind === "run") return awaitingHome(snapshot, task, place);
   if (place.reason === "move") return awaitingMove(task, place.move);
-  return (place.reason === "missing" ? awaitingVolume : awaitingChoice)(snapshot, task, place.copy);
+  return (place.reason === "missing" ? awaitingVolume : awaitingReport)(snapshot, task, place.copy);
 }
 
-/** The record of the task's copy is from a backup, and no running task has confirmed it. */
-function awaitingChoice(snapshot: Snapshot, task: Task, copy: Copy): TaskCause | undefined {
+function awaitingReport(snapshot: Snapshot, task: Task, { volume }: Copy): TaskCause | undefined {
   if (task.status.state !== "pending") return undefined;
-  const { volume, place, node, claims } = copy;
-  const others = claims.flatMap(leftCopiesOf).filter(({ isUnknown }) => isUnknown === true);
-  const own =
-    node?.status.state === "ready"
-      ? ` To continue with the copy on ${place.name}, which the backup names, run ${choiceOf(snapshot, "return", copy)}.`
-      : `${node === undefined ? "" : ` ${homeFix(snapshot, task, node)}`}${wayWithoutData(snapshot, task)}`;
-  if (others.length > 0)
-    return waitForData(
-      `the task waits for a choice after the restore: volume ${volume} was on ${place.name}, and may have newer data on ${someOf(others.map(({ name }) => name))}`,
-      `Compare the copies on their nodes.${others.map((other) => choiceFix(snapshot, task, copy, other)).join("")}${own}`,
-    );
-  if (node !== undefined && nodeStateOf(node).kind !== "ready")
-    return waitForData(awaitedHomeText(task, [node]), own.trim());
-  const unreported = namesOf(unreportedNodes(snapshot));
+  const names = namesOf(unreportedNodesFor(snapshot, task, volume));
+  const [home] = homesOf(snapshot, task).map(locationOf);
+  const wayOut =
+    home === undefined
+      ? wayWithoutData(snapshot, task)
+      : ` To continue with the copy on ${home.name}, run ${choiceOf(snapshot, "return", { volume, place: home })}.`;
   return waitForData(
-    `the task waits for a report from ${unreported} after the restore: volume ${volume} may have moved there`,
-    `Start ${unreported}, or run 'weft doctor' there. The task starts when each node has reported or is removed.${own}`,
+    `the task waits for a report from ${names} after the manager's start: volume ${volume} may have newer data there`,
+    `Start ${names}, or run 'weft doctor' there.${wayOut}`,
   );
-}
-
-/** The way to a copy that may be newer than the recorded one. It begins with a space. */
-function choiceFix(
-  snapshot: Snapshot,
-  task: Task,
-  { volume, claims }: Copy,
-  place: VolumePlace,
-): string {
-  const node = snapshot.get("node", place.nodeID);
-  if (node === undefined) return "";
-  if (unavailability(node) !== undefined) return ` ${homeFix(snapshot, task, node)}`;
-  if (hasVolume(node, volume) === false) return ` ${diskFix(place.name)}`;
-  if (!claimsReturningTo(snapshot, volume, node).some(({ claim }) => claims.includes(claim)))
-    return "";
-  return ` To continue with the copy on ${place.name}, run ${choiceOf(snapshot, "return", { volume, place })}.`;
 }
 
 function awaitingVolume(snapshot: Snapshot, task: Task, copy: Copy): TaskCause {
@@ -322,7 +295,7 @@ function usesText(own: PlacedClaim | undefined): string {
 }
 
 /** The diverged copies that no task's cause names, as those of a stopped service or of a task's second volume. */
-function unreportedCopies({ snapshot, service, wanted }: Subject): readonly Cause[] {
+function unnamedCopies({ snapshot, service, wanted }: Subject): readonly Cause[] {
   return (claimantsIn(snapshot).get(service.spec.name) ?? []).flatMap((own) => {
     const { volume, slot } = own.claim;
     const copies = divergedCopiesOf(own);
@@ -337,33 +310,6 @@ function unreportedCopies({ snapshot, service, wanted }: Subject): readonly Caus
       severity: "warning",
       problem: `volume ${volume} has different writes of ${claimantOf(own.claim)} on ${someOf(copies.map(({ name }) => name))}`,
       fix: `To continue with the copy on ${other.name}, run ${choiceOf(snapshot, "return", { volume, place: other })}.${wayOn(snapshot, volume, other, own)}${usesText(own)}`,
-    });
-  });
-}
-
-/** A copy that appears beside a replica's is most often empty, so it is only a remark. */
-function unusedCopies({ snapshot, service }: Subject): readonly Cause[] {
-  const { name, taskTemplate } = service.spec;
-  const own = (claimantsIn(snapshot).get(name) ?? []).filter(({ claim }) =>
-    hasReplica(snapshot, claim),
-  );
-  const isUnused = ({ volume, place, node, state, claims, leftBy }: Copy) =>
-    node !== undefined &&
-    (state === "unclaimed" || state === "current") &&
-    leftBy.length === 0 &&
-    claims.every((claim) => claim.service === name && !hasReplica(snapshot, claim)) &&
-    meetsExpressions(taskTemplate.placement?.constraints, node) &&
-    !isCopyInUse(snapshot, volume, place.nodeID);
-  return [...new Set(own.map(({ claim }) => claim.volume))].flatMap((volume) => {
-    const copies = copiesOf(snapshot, volume).filter(isUnused);
-    const [first] = copies;
-    if (first === undefined) return [];
-    return cause({
-      kind: "data-elsewhere",
-      severity: "warning",
-      harm: "none",
-      problem: `volume ${volume} also exists on ${someOf(copies.map(({ place }) => place.name))}, where no task uses it`,
-      fix: `To continue with the copy on ${first.place.name}, run ${choiceOf(snapshot, "return", first)}. To give it up, run ${choiceOf(snapshot, "forget", first)}.`,
     });
   });
 }

@@ -6,8 +6,12 @@ import { onceForEach } from "../../../base/data/memo.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
 import type { Labels, Node, Task, VolumePlace } from "../../../shared/cluster/objects.ts";
-import { followedVolumesOf, hasVolume } from "../../../shared/cluster/volumes/local-volumes.ts";
-import { type Copy, type CopyState, copiesOf, copyOn } from "../../local-volumes/copies.ts";
+import {
+  followedVolumesOf,
+  hasVolume,
+  isInMemory,
+} from "../../../shared/cluster/volumes/local-volumes.ts";
+import { type Copy, copiesOf, copyOn } from "../../local-volumes/copies.ts";
 import { namesakesOf } from "../../local-volumes/rejoined-hosts.ts";
 import { placeOf } from "../../local-volumes/task-place.ts";
 import {
@@ -15,7 +19,7 @@ import {
   forgetCopies,
   isCopyInUse,
 } from "../../local-volumes/volume-choices.ts";
-import { claimantOf, hasReplica } from "../../local-volumes/volume-claims.ts";
+import { claimantOf, hasReplica, spareStateOf } from "../../local-volumes/volume-claims.ts";
 import { unavailability } from "../../scheduler/filters.ts";
 import { NodeInfo, usageOf } from "../../scheduler/node-info.ts";
 import { Pipeline } from "../../scheduler/pipeline.ts";
@@ -29,7 +33,6 @@ import { namesOf, slotName, someOf } from "../words.ts";
 const ROUNDS_MAX = 4;
 /** A message offers this many other copies. `weft volume ls` has all. */
 const OFFERS_MAX = 3;
-const WITHOUT_DATA: readonly (CopyState | undefined)[] = ["unwritten", "volatile", "partial"];
 
 /** `weft volume return` or `forget`. A host that has joined again has two nodes of one name. */
 export function choiceOf(
@@ -51,7 +54,7 @@ export function otherCopyOffers(snapshot: Snapshot, task: Task, awaited: readonl
     awaited.some((copy) => copy.volume === claim.volume && copy.place.nodeID === place.nodeID);
   const isOffered = ({ node, state }: Copy) =>
     node !== undefined &&
-    (state === "diverged" || state === "unclaimed") &&
+    (state === "diverged" || state === "unknown") &&
     unavailability(node) === undefined &&
     meetsExpressions(task.spec.placement?.constraints, node) &&
     awaited.every((copy) => hasVolume(node, copy.volume) === true) &&
@@ -142,7 +145,11 @@ function outcomeOf(snapshot: Snapshot, task: Task, volumes: readonly string[]): 
     .flatMap(({ id }) => volumes.flatMap((volume) => copyOn(snapshot, volume, id) ?? []))
     .filter(
       ({ node, volume, state }) =>
-        node && hasVolume(node, volume) !== false && !WITHOUT_DATA.includes(state),
+        node &&
+        hasVolume(node, volume) !== false &&
+        state !== "partial" &&
+        !isInMemory(node, volume) &&
+        spareStateOf(node, volume) !== "unwritten",
     );
   if (copies.length === 0) return "The task then starts with an empty volume.";
   const holders = nodes.filter((node) => copies.some((copy) => copy.node === node));

@@ -8,7 +8,7 @@ import type {
   NodeStatus,
 } from "../../../shared/cluster/objects.ts";
 import type { VolumeWriter } from "../../../shared/cluster/volumes/volume-writers.ts";
-import { takeFirstReport } from "../../local-volumes/restored-claims.ts";
+import { takeReport } from "../../local-volumes/copy-reports.ts";
 import type { NodeAddresses } from "../../store/queries/underlay.ts";
 import { withExpected } from "../../store/records/expected-nodes.ts";
 import type { Store } from "../../store/store.ts";
@@ -48,8 +48,7 @@ export async function setNodeReachable(
     const described = isFirst ? withExpected(tx, known) : known;
     const status = statusOfReachable(described, addresses);
     tx.put("node", { ...described, status, ...defined({ managerStatus: movedTo(node, status) }) });
-    if (writers !== undefined && (isFirst || node.backupRevision !== undefined))
-      takeFirstReport(tx, nodeID, writers);
+    if (description !== undefined) takeReport(tx, node, description.copyRecords, writers);
   });
 }
 
@@ -58,7 +57,8 @@ export function withDescription(node: Node, description: NodeDescription | undef
   if (description === undefined) return node;
   const isShuttingDown =
     node.description?.isShuttingDown === true && description.runtimeProblem !== undefined;
-  return { ...node, description: { ...description, ...present({ isShuttingDown }) } };
+  const { copyRecords: _storedApart, ...stored } = description;
+  return { ...node, description: { ...stored, ...present({ isShuttingDown }) } };
 }
 
 /** A manager's address follows its host. Otherwise nodes could not join there, or find the manager again. */
@@ -74,12 +74,15 @@ export function statusOfReachable(node: Node, addresses?: NodeAddresses): NodeSt
   return statusOf(node, problem === undefined ? "ready" : "down", problem, addresses);
 }
 
-/** The only manager, which has just started, does not know which nodes live. Nodes that were down stay down until they connect. */
+/** The only manager, which has just started, knows neither which nodes live nor what they have written. Down nodes stay down. */
 export async function markAllUnknown(store: Store): Promise<void> {
   await store.update((tx) => {
     for (const node of tx.list("node")) {
-      if (node.status.state !== "ready") continue;
-      tx.put("node", { ...node, status: statusOf(node, "unknown", DOUBTED.message) });
+      if (node.status.state === "down" || node.description === undefined) continue;
+      const { unreported = { revision: tx.revision, exemptions: [] } } = node;
+      const status =
+        node.status.state === "ready" ? statusOf(node, "unknown", DOUBTED.message) : node.status;
+      tx.put("node", { ...node, status, unreported });
     }
   });
 }

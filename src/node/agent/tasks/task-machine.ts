@@ -21,6 +21,7 @@ import type { TaskAssignment } from "../../../shared/protocol/assignment.ts";
 import type { ContainerState, Engine } from "../../engine/engine.ts";
 import type { KeeperClient } from "../../keeper/protocol.ts";
 import { Backoff } from "../backoff.ts";
+import { type CopyRecorder } from "../copy-recorder.ts";
 import type { LocalTask, Readiness } from "../facts.ts";
 import { goneEndpoints } from "../mesh/datapath-view.ts";
 import type { NodePorts } from "../mesh/node-ports.ts";
@@ -72,6 +73,7 @@ const SIGNAL_AGAIN_MS = 1_000;
 
 export interface TaskMachineComponents extends ContainerPreparationComponents {
   readonly ports: NodePorts;
+  readonly copies: Pick<CopyRecorder, "record">;
   readonly keeper: Pick<KeeperClient, "expectStop">;
   readonly interruptions: Pick<Interruptions, "causeOf">;
   readonly engineStop: Pick<EngineStop, "check" | "isStopping">;
@@ -525,6 +527,7 @@ export class TaskMachine {
       this.#status = { ...this.#status, portStatus: { ports: claimed } };
       this.#components.onChange();
     }
+    if (!this.#isToStop()) await this.#components.copies.record(this.task);
     if (this.#isToStop()) return;
     this.#memoryKills.noteAlive();
     this.#listeners.noteStart();

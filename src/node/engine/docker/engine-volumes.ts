@@ -1,5 +1,7 @@
 /** The Engine's named volumes that only this host has. */
 
+import { stat } from "node:fs/promises";
+import { dirname } from "node:path";
 import { present } from "../../../base/data/defined.ts";
 import { NotFoundError } from "../../../base/errors.ts";
 import { isShared } from "../../../shared/cluster/tasks/failover.ts";
@@ -29,17 +31,33 @@ export function localVolumesOf(answer: unknown): VolumeNames {
   return { localVolumes: namesOf(local), ...present({ memoryVolumes: namesOf(inMemory) }) };
 }
 
-const decodeVolume = decoder(object({ Driver: text, Options: labels, Labels: labels }));
+const decodeVolume = decoder(
+  object({ Driver: text, Options: labels, Labels: labels, Mountpoint: text }),
+);
+
+/**
+ * Before 23.0, the Engine's `CreatedAt` changes with the volume's files (moby/moby#38274). The directory above the data
+ * stays as it is. All copies look alike to a daemon that cannot see it.
+ */
+async function identityOf(mountpoint: string): Promise<string> {
+  const found = await stat(dirname(mountpoint), { bigint: true }).catch(() => undefined);
+  return found === undefined ? "" : `${found.ino.toString(36)}-${found.birthtimeMs.toString(36)}`;
+}
 
 export async function inspectVolume(
   client: EngineClient,
   name: string,
 ): Promise<EngineVolume | undefined> {
   try {
-    const { Driver, Options, Labels } = decodeVolume(
+    const { Driver, Options, Labels, Mountpoint } = decodeVolume(
       await client.call("GET", `/volumes/${encodeURIComponent(name)}`),
     );
-    return { driver: Driver, options: Options, labels: Labels };
+    const volume = { driver: Driver, options: Options, labels: Labels };
+    const { localVolumes, memoryVolumes } = localVolumesOf({
+      Volumes: [{ Name: name, Driver, Options }],
+    });
+    const isOnDisk = localVolumes?.length === 1 && memoryVolumes === undefined;
+    return isOnDisk ? { ...volume, identity: await identityOf(Mountpoint) } : volume;
   } catch (error) {
     if (error instanceof NotFoundError) return undefined;
     throw error;

@@ -78,7 +78,9 @@ export class FakeEngine implements Engine {
   readonly graces: number[] = [];
   readonly containers = new Map<string, FakeContainer>();
   readonly networks = new Map<string, { subnet: string; ours: boolean }>();
-  #volumes = new Set<string>();
+  /** The identity of each volume, by its name. */
+  #volumes = new Map<string, string>();
+  #volumesMade = 0;
   resources: EngineDescription["resources"] = { nanoCPUs: 2_000_000_000, memoryBytes: 2 ** 31 };
   /** The managed plugins. Tests replace the list. */
   plugins: EngineDescription["engine"]["plugins"] = [];
@@ -127,12 +129,15 @@ export class FakeEngine implements Engine {
 
   async localVolumes(): Promise<VolumeNames> {
     this.#check();
-    return { localVolumes: [...this.#volumes].sort() };
+    return { localVolumes: [...this.#volumes.keys()].sort() };
   }
 
   async inspectVolume(name: string): Promise<EngineVolume | undefined> {
     this.#check();
-    return this.#volumes.has(name) ? { driver: "local", options: {}, labels: {} } : undefined;
+    const identity = this.#volumes.get(name);
+    return identity === undefined
+      ? undefined
+      : { identity, driver: "local", options: {}, labels: {} };
   }
 
   async disks(): Promise<readonly DiskSpace[]> {
@@ -319,7 +324,8 @@ export class FakeEngine implements Engine {
 
   createVolume(name: string): void {
     if (this.#volumes.has(name)) return;
-    this.#volumes.add(name);
+    this.#volumesMade += 1;
+    this.#volumes.set(name, `volume-${this.#volumesMade}`);
     this.#events.emit({ kind: "volume" });
   }
 

@@ -1,6 +1,10 @@
-/** The features that a node lists in its description. Every node has them, but managers of earlier releases ask for them. */
+/** The node records the writers of its volumes. One of 0.6.0 does not. */
+export const COPY_RECORDS = "copy-records";
+
+/** The features that a node lists in its description. Every node has the first three, but managers of earlier releases ask for them. */
 export const NODE_FEATURES: readonly string[] = [
   "volume-policy",
   "keeper-probes",
   "encryption-setting",
+  COPY_RECORDS,
 ];

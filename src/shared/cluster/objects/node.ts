@@ -3,6 +3,7 @@
 import { InvalidParameterError } from "../../../base/errors.ts";
 import type { NodeID } from "../../../base/ids.ts";
 import type { HiddenRoute } from "../networks/hidden-routes.ts";
+import { type CopyRecord, type MovedCopy, type StoredRecord } from "./copy-record.ts";
 import type { FloatingStatus } from "./floating-status.ts";
 import type { HostProblem } from "./host-problem.ts";
 import type { Labels, ObjectMeta } from "./meta.ts";
@@ -147,6 +148,8 @@ export interface NodeDescription {
   readonly localVolumes?: readonly string[];
   /** Those of `localVolumes` that lie in memory, as with the option `type=tmpfs`. Absent from nodes of 0.5.0. */
   readonly memoryVolumes?: readonly string[];
+  /** Those of missing copies come first. Absent from nodes of 0.6.0, and in the store, which has `Node.copyRecords`. */
+  readonly copyRecords?: readonly CopyRecord[];
   /** The host shuts down in order, as for a reboot. Managers keep this until the node can run tasks again. */
   readonly isShuttingDown?: true;
   /** Its part in each floating address. `addresses` and `interfaces` never have these. */
@@ -219,8 +222,8 @@ export interface VolumeClaim {
   readonly wasListed?: true;
   /** The volume has vanished under a service that stays. A removal of the service then gives no fresh start. */
   readonly isAwaited?: true;
-  /** The record is from a backup, and the data may have moved since. */
-  readonly isRestored?: true;
+  /** The replica last ran beside one with a lower slot. A user who scales down expects to leave its data behind. */
+  readonly isAdded?: true;
   /** The other copies that the replica has written, in the order in which it left them. */
   readonly left?: readonly VolumePlace[];
 }
@@ -237,6 +240,13 @@ export interface SpareCopy {
  * runs, and the leader does not reach it.
  */
 export type NetworkProblemKind = "loss" | "tunnel" | "path" | "other";
+
+/** Ends a wait for a node's report. It names a replica that another node still holds, or only the volume of a user's choice. */
+export interface Exemption {
+  readonly volume: string;
+  readonly service?: string;
+  readonly slot?: number;
+}
 
 export interface Node extends ObjectMeta {
   readonly id: NodeID;
@@ -257,8 +267,11 @@ export interface Node extends ObjectMeta {
   /** Written by local-volumes, and by the API when a user gives up a copy. */
   readonly volumeClaims?: readonly VolumeClaim[];
   readonly spareCopies?: readonly SpareCopy[];
-  /** The revision of the backup that this record is from. It is set from a restore until the node's first session. */
-  readonly backupRevision?: number;
+  /** The last reported records. They lie outside the description, which a leader of 0.6.0 stores without them. */
+  readonly copyRecords?: readonly StoredRecord[];
+  readonly movedCopies?: readonly MovedCopy[];
+  /** Set from the start of the only manager, at this revision, until the node's next session. */
+  readonly unreported?: { readonly revision: number; readonly exemptions: readonly Exemption[] };
   readonly managerStatus?: {
     readonly leader: boolean;
     readonly reachability: "unknown" | "unreachable" | "reachable";

@@ -1,5 +1,6 @@
 /** A task: one container of a service on one node, and its state. */
 import type { NetworkID, NodeID, ServiceID, TaskID } from "../../../base/ids.ts";
+import { type MovedCopy } from "./copy-record.ts";
 import type { Labels, ObjectMeta, Version } from "./meta.ts";
 import type { LocalNetwork } from "./network.ts";
 import type { GenericResource } from "./node.ts";
@@ -184,6 +185,9 @@ export interface Task extends ObjectMeta {
   readonly assignedGenericResources?: readonly GenericResource[];
   /** The local volumes that its node must not create anew. The scheduler sets them, and local-volumes updates them until the start. */
   readonly requiredVolumes?: readonly string[];
+  /** Orders the writers of local volumes without a clock. It exceeds each turn that a node had reported at the assignment. */
+  readonly volumeTurn?: number;
+  readonly movedCopies?: readonly MovedCopy[];
   /** The cluster volumes for its mounts. Written by the scheduler. */
   readonly volumes?: readonly VolumeAttachment[];
 }

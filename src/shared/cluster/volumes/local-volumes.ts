@@ -3,7 +3,7 @@ import { onceForEach } from "../../../base/data/memo.ts";
 import { LABELS } from "../labels/label-table.ts";
 import type { Labels, Mount, Node, Task } from "../objects.ts";
 import { isShared } from "../tasks/failover.ts";
-import { expandText } from "../tasks/template.ts";
+import { expandText, type TemplateNode } from "../tasks/template.ts";
 
 export interface LocalVolume {
   readonly name: string;
@@ -56,11 +56,31 @@ export function mountedVolumesOf(task: Task): readonly string[] {
     .map((mount) => sourceOf(task, mount));
 }
 
+/** The same with the node's values in templates. */
+export function mountedVolumesOn({ id, description }: Node, task: Task): readonly string[] {
+  const node = { ...ANY_NODE, ...description, nodeID: id };
+  return (task.spec?.containerSpec?.mounts ?? [])
+    .filter(isLocalVolume)
+    .flatMap(({ source = "" }) =>
+      source.includes("{{") ? (expandText(task, node, source) ?? []) : source,
+    );
+}
+
 /** The names of the local volumes that it may write, whether the task follows them or not. */
 export function writtenVolumesOf(task: Task): readonly string[] {
   return (task.spec?.containerSpec?.mounts ?? [])
     .filter((mount) => isLocalVolume(mount) && mount.readOnly !== true)
     .map((mount) => sourceOf(task, mount));
+}
+
+/** The written volumes that outlive the task and are no cache, by their names on this node. */
+export function recordedVolumesOf(task: Task, node: TemplateNode): readonly string[] {
+  const names = (task.spec?.containerSpec?.mounts ?? [])
+    .filter((mount) => isLocalVolume(mount) && mount.readOnly !== true)
+    .flatMap(({ source = "" }) => expandText(task, node, source) ?? []);
+  return names.filter(
+    (name) => !name.includes(task.id) && followsVolumes(task.serviceAnnotations.labels),
+  );
 }
 
 /** Containers of ended tasks keep a volume from being removed. The command fails while one runs. */

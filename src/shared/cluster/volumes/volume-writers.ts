@@ -1,4 +1,4 @@
-/** A node's own knowledge of the replicas that write its volumes. After a restore it is newer than the managers'. */
+/** The replicas that a node still holds, by its last assignments. They cannot have moved away in order. */
 import { isTaskStateAtLeast, type Task } from "../objects.ts";
 import { isWanted } from "../tasks/task-lifecycle.ts";
 import { followedVolumesOf } from "./local-volumes.ts";

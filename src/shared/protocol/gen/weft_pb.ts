@@ -332,7 +332,7 @@ export type Hello = Message<"weft.v1.Hello"> & {
   servesTasks: boolean;
 
   /**
-   * A manager reads these only after a restore. Nodes of 0.5.0 send none.
+   * A manager reads these after it has started alone.
    *
    * @generated from field: repeated weft.v1.VolumeWriter volume_writers = 41;
    */

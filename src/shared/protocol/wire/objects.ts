@@ -11,7 +11,7 @@ import { FLOATING_ADDRESSES_MAX } from "../../cluster/labels/floating-values.ts"
 import { isMTU } from "../../cluster/networks/network-constants.ts";
 import { FIREWALLS } from "../../cluster/objects/host-problem.ts";
 import type { Network, NodeDescription, Task } from "../../cluster/objects.ts";
-import { TASK_STATES } from "../../cluster/objects.ts";
+import { type CopyRecord, TASK_STATES } from "../../cluster/objects.ts";
 import type { VolumeWriter } from "../../cluster/volumes/volume-writers.ts";
 import type {
   LogSubscription,
@@ -129,6 +129,29 @@ const hostProblems = v.pipe(
   v.transform((all) => all.filter((one) => one !== undefined)),
 );
 
+const copyRecords = v.array(
+  v.object({
+    volume: text,
+    identity: text,
+    generation: text,
+    continues: texts,
+    writers: v.array(
+      v.object({
+        service: text,
+        slot: v.exactOptional(amount),
+        serviceID: text,
+        taskID: text,
+        turn: amount,
+      }),
+    ),
+    isMissing: v.exactOptional(v.literal(true)),
+  }),
+);
+
+export function decodeCopyRecords(value: unknown): readonly CopyRecord[] {
+  return v.parse(copyRecords, value);
+}
+
 const nodeDescription = v.object({
   hostname: text,
   platform: v.object({ architecture: text, os: text }),
@@ -153,6 +176,7 @@ const nodeDescription = v.object({
   volumes: v.exactOptional(texts),
   localVolumes: v.exactOptional(texts),
   memoryVolumes: v.exactOptional(texts),
+  copyRecords: v.exactOptional(copyRecords),
   isShuttingDown: v.exactOptional(v.literal(true)),
   runtimeProblem: v.exactOptional(text),
   isEngineStopping: v.exactOptional(v.literal(true)),
@@ -206,9 +230,13 @@ export function encodeVolumeWriter({ slot, madeAt, ...names }: VolumeWriter): Wi
   return create(VolumeWriterSchema, { ...names, slot: BigInt(slot), madeAt: BigInt(madeAt) });
 }
 
-/** The names need no check: a manager only compares them with its claims. */
 export function decodeVolumeWriter({ volume, service, slot, madeAt }: WireWriter): VolumeWriter {
-  return { volume, service, slot: Number(slot), madeAt: Number(madeAt) };
+  return {
+    volume: v.parse(text, volume),
+    service: v.parse(text, service),
+    slot: Number(slot),
+    madeAt: Number(madeAt),
+  };
 }
 
 export function encodeAssignment(assignment: TaskAssignment): Assignment {

@@ -1,5 +1,6 @@
 /** Snapshots of a host's data directory, as a hypervisor takes them while the host runs. */
 import { dirname } from "node:path";
+import { COPY_RECORDS_FILE } from "../../../../src/node/agent/copy-recorder.ts";
 import type { Cluster } from "../cluster.ts";
 import type { FileCalls } from "../disk/file-calls.ts";
 import { etcdOn } from "../etcd/program.ts";
@@ -41,4 +42,14 @@ function copyTree([source, from]: Location, [target, to]: Location): void {
     copyDatabase(source.open(from).entry, target.open(to).entry);
   }
   target.fsync(target.open(to));
+}
+
+/** Puts a backup's files in place. A restore leaves the host's records of its volumes as they are. */
+export function restoreFiles({ host }: SimNode, putBack: () => void): void {
+  const files = host.disk.filesAt(DATA_DIR);
+  const [path, aside] = [`${DATA_DIR}/${COPY_RECORDS_FILE}`, "/var/records"];
+  const hasRecords = files.readdir(DATA_DIR).includes(COPY_RECORDS_FILE);
+  if (hasRecords) copyTree([files, path], [files, aside]);
+  putBack();
+  if (hasRecords) copyTree([files, aside], [files, path]);
 }

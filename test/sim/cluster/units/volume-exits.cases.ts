@@ -4,7 +4,7 @@ import type { WhyAnswer } from "../../../../src/daemon/api/weft/reports/why-answ
 import { continueFromBackup } from "../../../../src/daemon/recovery/restore.ts";
 import { type Exit, exitsIn, keepsPromise, type Promised } from "../../../support/printed-exits.ts";
 import { ledgerOf } from "../checks/rows.ts";
-import { takeSnapshot } from "../managers/snapshots.ts";
+import { restoreFiles, takeSnapshot } from "../managers/snapshots.ts";
 import { DATA_DIR, type SimNode } from "../node.ts";
 import { BOOT_MS, join, removeNode, setAvailability } from "../operations/nodes.ts";
 import { create } from "../operations/services.ts";
@@ -137,7 +137,7 @@ async function restoreAfterMove(stage: Stage, target: 0 | 2): Promise<SimNode> {
   await cluster.world.sleep(15_000);
   assert.equal(homeOf(stage), nodes[target]);
   manager.powerOff();
-  revert();
+  restoreFiles(manager, revert);
   // A restore begins with `weft reset`, and a backup has no files of the agent.
   manager.host.disk.filesAt(DATA_DIR).rm(`${DATA_DIR}/agent`, { recursive: true, force: true });
   cluster.reverted.add(manager);
@@ -152,21 +152,17 @@ async function restoreAfterMove(stage: Stage, target: 0 | 2): Promise<SimNode> {
   return nodes[target];
 }
 
-scenario(
-  "a restore needs no printed exit for a database that runs on a newer copy",
-  THREE,
-  async (stage) => {
-    const home = await restoreAfterMove(stage, 2);
-    await stage.cluster.world.sleep(SETTLE_MS);
-    assert.equal(homeOf(stage)?.name, home.name);
-  },
-);
-
-scenario(
-  "a printed exit after a restore starts a database on its newer copy",
-  THREE,
-  async (stage) => {
-    await restoreAfterMove(stage, 0);
-    await takeExit(stage, "on n1");
-  },
-);
+for (const [host, target] of [
+  ["a worker", 2],
+  ["the reset manager", 0],
+] as const) {
+  scenario(
+    `a restore needs no printed exit for a database that has moved to ${host}`,
+    THREE,
+    async (stage) => {
+      const home = await restoreAfterMove(stage, target);
+      await stage.cluster.world.sleep(SETTLE_MS);
+      assert.equal(homeOf(stage)?.name, home.name);
+    },
+  );
+}

@@ -4,11 +4,13 @@ import { defined, present } from "../../../../base/data/defined.ts";
 import { ConflictError, NotFoundError } from "../../../../base/errors.ts";
 import { nodeName, slotName } from "../../../../manager/causes/words.ts";
 import { copyOn, divergedCopiesOf, isUnusable } from "../../../../manager/local-volumes/copies.ts";
+import { openLossesOn } from "../../../../manager/local-volumes/stored-records.ts";
 import {
   forgetCopies,
   forgetLeftCopies,
   isCopyInUse,
 } from "../../../../manager/local-volumes/volume-choices.ts";
+import { acceptLoss } from "../../../../manager/local-volumes/volume-claim-writes.ts";
 import {
   claimantOf,
   leftCopiesOf,
@@ -17,10 +19,9 @@ import {
 } from "../../../../manager/local-volumes/volume-claims.ts";
 import type { Snapshot, Transaction } from "../../../../manager/store/store.ts";
 import { returnToUsableCopy } from "../../../../manager/volume-moves/move-writes.ts";
-import type { Node, Task, VolumePlace } from "../../../../shared/cluster/objects.ts";
+import type { VolumePlace } from "../../../../shared/cluster/objects.ts";
 import { hasEnded } from "../../../../shared/cluster/tasks/task-lifecycle.ts";
-import { expandText } from "../../../../shared/cluster/tasks/template.ts";
-import { hasVolume, isLocalVolume } from "../../../../shared/cluster/volumes/local-volumes.ts";
+import { hasVolume, mountedVolumesOn } from "../../../../shared/cluster/volumes/local-volumes.ts";
 import { type Answer, type ApiCall, boolParam } from "../../request/call.ts";
 import { requireManager } from "../../request/manager.ts";
 import type { VolumeCopyAnswer, VolumesAnswer } from "./volumes-answer.ts";
@@ -56,9 +57,11 @@ function mentionsIn(snapshot: Snapshot): readonly Mention[] {
       .tasksOfNode(node.id)
       .filter((task) => !hasEnded(task))
       .flatMap((task) =>
-        volumesOn(node, task).map((volume) => ({ volume, place, user: slotName(task) })),
+        mountedVolumesOn(node, task)
+          .filter((volume) => hasVolume(node, volume) !== false)
+          .map((volume) => ({ volume, place, user: slotName(task) })),
       );
-    return [...listed, ...used];
+    return [...listed, ...used, ...openLossesOn(node).map(({ volume }) => ({ volume, place }))];
   });
   const ofClaims = placedClaims(snapshot).flatMap(({ claim, place }) =>
     [place, ...leftCopiesOf(claim)].map((each) => ({ volume: claim.volume, place: each })),
@@ -66,23 +69,10 @@ function mentionsIn(snapshot: Snapshot): readonly Mention[] {
   return [...ofNodes, ...ofClaims];
 }
 
-function volumesOn(node: Node, task: Task): readonly string[] {
-  const { id: nodeID, description } = node;
-  if (description === undefined) return [];
-  return (task.spec?.containerSpec?.mounts ?? [])
-    .filter(isLocalVolume)
-    .flatMap(({ source = "" }) => expandText(task, { nodeID, ...description }, source) ?? [])
-    .filter((name) => hasVolume(node, name) !== false);
-}
-
 function encodeCopy(snapshot: Snapshot, mentions: readonly Mention[]): VolumeCopyAnswer {
   const { volume, place } = mentions[0] as Mention;
   const users = new Set(mentions.flatMap(({ user }) => user ?? []).sort());
-  const {
-    state = "unclaimed",
-    claims = [],
-    leftBy = [],
-  } = copyOn(snapshot, volume, place.nodeID) ?? {};
+  const { state, claims = [], leftBy = [] } = copyOn(snapshot, volume, place.nodeID) ?? {};
   const diverged = [
     ...claims.flatMap((claim) => divergedCopiesOf({ claim, place }).slice(-1)),
     ...leftBy.map((each) => each.place),
@@ -99,7 +89,7 @@ function encodeCopy(snapshot: Snapshot, mentions: readonly Mention[]): VolumeCop
       .filter((name) => !users.has(name))
       .sort(),
     LeftBy: leftBy.map(({ claim }) => claimantOf(claim)).sort(),
-    ...present({ IsMissing: state === "missing" }),
+    ...present({ IsMissing: state === "missing" || (node && hasVolume(node, volume) === false) }),
     ...defined({
       Unusable: isUnusable(state) ? state : undefined,
       FirstUse: diverged[0]?.firstUse,
@@ -119,6 +109,11 @@ export async function postVolumeForget({ context, query }: ApiCall): Promise<Ans
 /** Ends the claims on one copy, and the warnings about it. */
 export function forgetNamedCopy(tx: Transaction, volume: string, node: string): void {
   const nodeIDs = mentionsOf(tx, volume, node).map(({ place }) => place.nodeID);
+  // If the copy in use has replaced a lost one, the user means the lost one.
+  const hasLoss = (id: string) =>
+    openLossesOn(tx.get("node", id)).some((each) => each.volume === volume);
+  const replaced = nodeIDs.find((id) => hasLoss(id) && isCopyInUse(tx, volume, id));
+  if (replaced !== undefined) return acceptLoss(tx, volume, replaced);
   const unused = nodeIDs.filter((id) => !isCopyInUse(tx, volume, id));
   if (unused.length > 0) return forgetCopies(tx, volume, new Set(unused));
   if (!nodeIDs.some((id) => copyOn(tx, volume, id)?.leftBy.length))
@@ -147,7 +142,11 @@ export function returnToNamedCopy(
 
 /** A host that has joined again has two nodes of one name. */
 function mentionsOf(snapshot: Snapshot, volume: string, node: string): readonly Mention[] {
-  const all = mentionsIn(snapshot).filter((it) => it.volume === volume);
+  const unreported = snapshot
+    .list("node")
+    .filter((each) => each.unreported !== undefined)
+    .map((each) => ({ volume, place: locationOf(each) }));
+  const all = [...mentionsIn(snapshot).filter((it) => it.volume === volume), ...unreported];
   const byID = all.filter(({ place }) => place.nodeID === node);
   const named = byID.length > 0 ? byID : all.filter(({ place }) => place.name === node);
   if (named.length > 0) return named;

@@ -1,0 +1,229 @@
+/** The store is older than the disks. test/sim/rows draws such cases at random. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { NODE_FEATURES } from "../../shared/cluster/nodes/node-features.ts";
+import type { CopyRecord, NodeDescription } from "../../shared/cluster/objects.ts";
+import { makeNode } from "../../shared/cluster/testing/factories.ts";
+import type { VolumeWriter } from "../../shared/cluster/volumes/volume-writers.ts";
+import { diagnoser } from "../causes/diagnosis.ts";
+import { markAllUnknown, setNodeReachable } from "../dispatcher/nodes/node-writes.ts";
+import type { SimulatedCluster } from "../orchestrator/testing/simulated-cluster.ts";
+import {
+  deploy,
+  scale,
+  setPolicy,
+  stayingCluster,
+} from "../orchestrator/testing/volume-clusters.ts";
+import { findNode } from "../store/queries/finders.ts";
+import { copyOn } from "./copies.ts";
+import { forgetCopies, returnToCopy } from "./volume-choices.ts";
+
+const HELD: VolumeWriter = { volume: "data", service: "db", slot: 1, madeAt: 1 };
+const OTHER_WRITES = "the task lacks a part of its data: volume data has other writes on";
+
+function written(generation: string, turn: number, ...continues: string[]): CopyRecord {
+  const writers = [{ service: "db", slot: 1, serviceID: "db", taskID: generation, turn }];
+  return { volume: "data", identity: "disk", generation, continues, writers };
+}
+
+async function connect(
+  cluster: SimulatedCluster,
+  id: string,
+  fields: Partial<NodeDescription>,
+  writers: readonly VolumeWriter[],
+): Promise<void> {
+  const { description = assert.fail() } = makeNode({ hostname: id, description: fields });
+  await setNodeReachable(cluster.store, id, { description, writers });
+  await cluster.advance(10_000);
+}
+
+function report(
+  cluster: SimulatedCluster,
+  id: string,
+  record?: CopyRecord,
+  ...held: VolumeWriter[]
+): Promise<void> {
+  const localVolumes = record === undefined || record.isMissing ? [] : ["data"];
+  return connect(
+    cluster,
+    id,
+    { localVolumes, copyRecords: record ? [record] : [], features: NODE_FEATURES },
+    held,
+  );
+}
+
+/** The only manager has started with `db` on n1, and that task has ended. */
+async function restarted(): Promise<SimulatedCluster> {
+  const cluster = await stayingCluster(["n1", "n2"]);
+  await deploy(cluster, "db");
+  await report(cluster, "n1", written("a", 1));
+  const [task = assert.fail()] = cluster.running("db");
+  await cluster.restart(() => markAllUnknown(cluster.store));
+  await cluster.endTask(task.id, "failed");
+  return cluster;
+}
+
+/** The places of `db`, and its problems. */
+function outcome(cluster: SimulatedCluster): readonly string[] {
+  const snapshot = cluster.store.view();
+  const { causes } = diagnoser(snapshot, 0)(snapshot.get("service", "db") ?? assert.fail());
+  return [
+    cluster.spread("db"),
+    ...causes.filter(({ kind }) => kind !== "crash").map(({ problem }) => problem),
+  ];
+}
+
+for (const [what, n1, n2, expected] of [
+  ["no change", written("a", 1), undefined, ["n1:1"]],
+  ["a move", written("a", 1), written("b", 2, "a"), ["n2:1"]],
+  ["a restart and a move", written("b", 2), written("c", 3, "b"), ["n2:1"]],
+  ["a move there and back", written("c", 3, "a", "b"), written("b", 2, "a"), ["n1:1"]],
+  [
+    "a move whose source was deleted",
+    { ...written("a", 1), isMissing: true },
+    written("b", 2, "a"),
+    ["n2:1"],
+  ],
+  ["a failover", written("a", 1), written("b", 2), ["n2:1", `${OTHER_WRITES} n1`]],
+  [
+    "a move and a forced return",
+    written("c", 3),
+    written("b", 2, "a"),
+    ["n1:1", `${OTHER_WRITES} n2`],
+  ],
+] as const) {
+  for (const order of [
+    ["n1", "n2"],
+    ["n2", "n1"],
+  ] as const) {
+    test(`an old store learns of ${what}, if ${order[0]} reports first`, async () => {
+      await using cluster = await restarted();
+      for (const id of order) await report(cluster, id, { n1, n2 }[id]);
+      assert.deepEqual(outcome(cluster), expected);
+    });
+  }
+}
+
+test("a replica that its node still holds waits for a reconnecting node, and not for a dead one", async () => {
+  await using cluster = await restarted();
+  await report(cluster, "n1", written("a", 1), HELD);
+  assert.match(outcome(cluster).join(), /^,the task waits for a report from n2/);
+  await cluster.changeNode("n2", { state: "down" });
+  assert.deepEqual(outcome(cluster), ["n1:1"]);
+});
+
+test("a user's choice ends the wait for a dead node, whose late report only warns", async () => {
+  await using cluster = await restarted();
+  await report(cluster, "n1", written("a", 1));
+  await cluster.changeNode("n2", { state: "down" });
+  await cluster.advance(3_600_000);
+  assert.match(outcome(cluster).join(), /^,the task waits for a report from n2/);
+  await cluster.store.update((tx) => returnToCopy(tx, "data", findNode(tx, "n1")));
+  await report(cluster, "n1", written("c", 2));
+  assert.deepEqual(outcome(cluster), ["n1:1"]);
+  await report(cluster, "n2", written("b", 9, "a"));
+  assert.deepEqual(outcome(cluster), ["n1:1", `${OTHER_WRITES} n2`]);
+  await cluster.store.update((tx) => forgetCopies(tx, "data", new Set(["n2"])));
+  await report(cluster, "n2", written("b", 9, "a"));
+  assert.deepEqual(outcome(cluster), ["n1:1"]);
+});
+
+for (const [what, end, spread] of [
+  ["its report", (it) => report(it, "n2", written("a", 1)), "n2:1"],
+  [
+    "a user's choice",
+    (it) => it.store.update((tx) => forgetCopies(tx, "data", new Set(["n2"]))),
+    "n1:1",
+  ],
+  ["the policy leave", (it) => setPolicy(it, "leave"), "n1:1"],
+] satisfies [string, (cluster: SimulatedCluster) => Promise<unknown>, string][]) {
+  test(`a new service waits only for a node that was up, until ${what}`, async () => {
+    await using cluster = await stayingCluster(["n1", "n2", "n3"]);
+    await cluster.changeNode("n3", { state: "down" });
+    await cluster.restart(() => markAllUnknown(cluster.store));
+    await report(cluster, "n1");
+    await deploy(cluster, "db");
+    assert.match(outcome(cluster).join(), /^,the task waits for a report from n2 after/);
+    await end(cluster);
+    await cluster.settle();
+    assert.deepEqual(outcome(cluster), [spread]);
+  });
+}
+
+test("a node of 0.6.0 takes a replica by its assignments, and proves no copy stale", async () => {
+  await using cluster = await restarted();
+  await report(cluster, "n1", written("a", 1));
+  await connect(cluster, "n2", { localVolumes: ["data"] }, [{ ...HELD, madeAt: 1_000_000 }]);
+  assert.deepEqual(outcome(cluster), ["n2:1", `${OTHER_WRITES} n1`]);
+});
+
+test("the stored record of a node that has returned to 0.6.0 proves nothing", async () => {
+  await using cluster = await restarted();
+  await connect(cluster, "n1", { localVolumes: ["data"], features: [] }, []);
+  await report(cluster, "n2", written("b", 2, "a"));
+  assert.equal(copyOn(cluster.store.view(), "data", "n1")?.state, "diverged");
+});
+
+for (const [what, copyRecords, problem] of [
+  ["a record", [written("x", 99)], `${OTHER_WRITES} n2`],
+  ["no record", [], "the task may run without its data: volume data also exists on n2"],
+] as const) {
+  test(`a joining host's copy with ${what} is named, and takes no replica unasked`, async () => {
+    await using cluster = await stayingCluster(["n1"]);
+    await deploy(cluster, "db");
+    const { description: _, ...joined } = makeNode({ id: "n2", state: "unknown" });
+    await cluster.store.update((tx) => tx.put("node", joined));
+    await connect(
+      cluster,
+      "n2",
+      { localVolumes: ["data"], copyRecords, features: NODE_FEATURES },
+      [],
+    );
+    assert.deepEqual(outcome(cluster), ["n1:1", problem]);
+    await cluster.store.update((tx) => returnToCopy(tx, "data", findNode(tx, "n2")));
+    await cluster.settle();
+    assert.deepEqual(outcome(cluster), ["n2:1"]);
+  });
+}
+
+test("an added replica's copy is no problem, unless that replica has served alone", async () => {
+  await using cluster = await stayingCluster(["n1", "n2"]);
+  await deploy(cluster, "db", { mode: { replicated: { replicas: 2 } } });
+  const record = written("b", 2);
+  await report(cluster, "n2", {
+    ...record,
+    writers: record.writers.map((each) => ({ ...each, slot: 2 })),
+  });
+  await scale(cluster, "db", 1);
+  assert.deepEqual(outcome(cluster), ["n1:1"]);
+  await cluster.changeNode("n1", { availability: "drain" });
+  for (const replicas of [2, 1, 0, 1]) await scale(cluster, "db", replicas);
+  await cluster.changeNode("n1", { availability: "active" });
+  assert.deepEqual(outcome(cluster), [
+    "n1:1",
+    "volume data has other writes on n2, where no task uses it",
+  ]);
+});
+
+for (const [policy, expected] of [
+  ["stay", /^,.*volume data.* missing/],
+  ["leave", /^n1:1,the task may run without its data: volume data was replaced on n1$/],
+] as const) {
+  test(`with ${policy}, a global service without its disk is not healthy until the user's choice`, async () => {
+    await using cluster = await stayingCluster(["n1"]);
+    await setPolicy(cluster, policy);
+    await deploy(cluster, "db", { mode: { global: {} } });
+    const record = {
+      ...written("a", 1),
+      writers: [{ service: "db", serviceID: "db", taskID: "a", turn: 1 }],
+    };
+    await report(cluster, "n1", record);
+    await report(cluster, "n1", { ...record, isMissing: true });
+    await cluster.endTask(cluster.running("db")[0]?.id ?? "", "failed");
+    await cluster.advance(60_000);
+    assert.match(outcome(cluster).join(), expected);
+    await cluster.store.update((tx) => forgetCopies(tx, "data", new Set(["n1"])));
+    await cluster.advance(10_000);
+    assert.deepEqual(outcome(cluster), ["n1:1"]);
+  });
+}

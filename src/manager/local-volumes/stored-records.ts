@@ -1,0 +1,41 @@
+/** The nodes' last reported records of their copies, and what a new writer adds to them. Pure. */
+import { present } from "../../base/data/defined.ts";
+import { onceForEach } from "../../base/data/memo.ts";
+import { COPY_RECORDS } from "../../shared/cluster/nodes/node-features.ts";
+import type { Node, StoredRecord, Task } from "../../shared/cluster/objects.ts";
+import { lastTurnOf } from "../../shared/cluster/volumes/copy-records.ts";
+import { hasVolume, writtenVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
+import type { Snapshot } from "../store/store.ts";
+
+/** A node that has returned to 0.6.0 writes without recording, so its stored records prove nothing. */
+export function recordsOn(node: Node | undefined): readonly StoredRecord[] {
+  return (node?.description?.features?.includes(COPY_RECORDS) && node.copyRecords) || [];
+}
+
+/** The record of the node's copy, or of its last one if it has none. */
+export function recordOn(node: Node | undefined, volume: string): StoredRecord | undefined {
+  const record = recordsOn(node).findLast((each) => each.volume === volume);
+  if (!node || !record || (record.isMissing && hasVolume(node, volume))) return undefined;
+  return { ...record, ...node.movedCopies?.find((each) => each.volume === volume) };
+}
+
+/** The copies that have vanished under their services, until they return or a user gives them up. */
+export function openLossesOn(node: Node | undefined): readonly StoredRecord[] {
+  return recordsOn(node).filter(({ isMissing, loss }) => isMissing && loss === "open");
+}
+
+/** Gives a writer what its node records before the start. */
+export function withTurn(snapshot: Snapshot, task: Task, node: Node): Task {
+  const written = writtenVolumesOf(task);
+  if (written.length === 0) return task;
+  const movedCopies = node.movedCopies?.filter(({ volume }) => written.includes(volume));
+  return {
+    ...task,
+    volumeTurn: Math.max(0, ...turnsOf(snapshot.list("node"))) + 1,
+    ...present({ movedCopies }),
+  };
+}
+
+const turnsOf = onceForEach((nodes: readonly Node[]) =>
+  nodes.map(({ copyRecords = [] }) => Math.max(0, ...copyRecords.map(lastTurnOf))),
+);
