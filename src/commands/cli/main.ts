@@ -7,6 +7,7 @@ import { explainedFailure, fileFailure } from "../../base/disk/files.ts";
 import { messageOf } from "../../base/errors.ts";
 import { installation } from "../../base/installation.ts";
 import { withoutRpcWords } from "../../base/text/rpc-words.ts";
+import { commandLine } from "../../base/text/shell-command.ts";
 import { closest } from "../../base/text/typos.ts";
 import type { Command } from "./command.ts";
 import { COMMANDS, loadCommands } from "./commands.ts";
@@ -69,7 +70,8 @@ async function runCommand(name: string, words: readonly string[]): Promise<numbe
     return await command.run(words, loadCommands);
   } catch (error) {
     if (error instanceof AssertionFault) throw error;
-    const hint = error instanceof UsageError ? `\nSee 'weft ${name} --help'` : "";
+    const hint =
+      error instanceof UsageError ? `\nSee '${commandLine("weft", name, "--help")}'` : "";
     process.stderr.write(
       `weft ${name}: ${withoutRpcWords(messageOf(explainedFailure(error)))}${hint}\n`,
     );
@@ -87,5 +89,7 @@ function refuseMistypedOperand(name: string, command: Command, words: readonly s
   if (Object.values(actions).some(({ aliases }) => aliases?.includes(word))) return;
   const meant = closest(word, choices) ?? word;
   if (meant === word) return;
-  throw new UsageError(`unknown argument '${word}'. Did you mean 'weft ${name} ${meant}'?`);
+  throw new UsageError(
+    `unknown argument '${word}'. Did you mean '${commandLine("weft", name, meant)}'?`,
+  );
 }

@@ -1,6 +1,8 @@
 /** Configs and secrets. A stack reads their content only from files. */
+
 import { join } from "node:path";
 import type { Json } from "../../base/data/decode.ts";
+import { command } from "../../base/text/shell-command.ts";
 import { ownName } from "./project.ts";
 import { compact, type Section } from "./section.ts";
 
@@ -43,7 +45,7 @@ export function payloadOf(
     directory === undefined
       ? "A stack reads only files. Pass --content-dir"
       : `A ${kind} cannot be empty. Set ${variable ?? "its content"}`;
-  payload.leaveOut(`${problem}, or run 'docker ${kind} create ${external} -' first`);
+  payload.leaveOut(`${problem}, or run ${command("docker", kind, "create", external, "-")} first`);
   return { definition: { name: external, external: true } };
 }
 

@@ -1,5 +1,6 @@
 /** Judges the facts about a host's cluster: its managers, its nodes, and the packets between them. Pure. */
 
+import { commandLine } from "../../base/text/shell-command.ts";
 import { LOSSY_PERCENT } from "../../kernel/system/ping-loss.ts";
 import { SKEW_MS_MAX } from "../../manager/dispatcher/nodes/network-messages.ts";
 import { hiddenRoutes, hiddenRouteText } from "../../shared/cluster/networks/hidden-routes.ts";
@@ -321,7 +322,7 @@ function peer(
     return fail(
       about,
       `the host answers, but the tunnel to it does not: ${tunnelPort}/udp is closed on the way, or Weft does not run there`,
-      `open ${tunnelPort}/udp in the firewalls of both hosts (ufw allow from ${underlay} to any port ${tunnelPort} proto udp); ${UNTRACKED}`,
+      `open ${tunnelPort}/udp in the firewalls of both hosts (${commandLine("ufw", "allow", "from", underlay, "to", "any", "port", tunnelPort, "proto", "udp")}); ${UNTRACKED}`,
     );
   }
   return fail(

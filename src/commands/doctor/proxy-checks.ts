@@ -1,5 +1,6 @@
 /** Judges the facts about the HTTP proxy. Only services with host names need it, so no finding is a failure. Pure. */
 
+import { command } from "../../base/text/shell-command.ts";
 import { firewallProblems } from "../../node/agent/host/host-checks.ts";
 import { HAPROXY_OLDEST } from "../../node/proxy/haproxy-program.ts";
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
@@ -25,7 +26,7 @@ function iptables(closed: readonly number[]): Finding[] {
     warn(
       "firewall",
       `iptables does not open the proxy's ${closed.map((port) => `${port}/tcp`).join(" and ")}`,
-      `run 'iptables -I INPUT -p tcp -m multiport --dports ${closed.join()} -j ACCEPT'. Also add that rule to the file that loads your rules at boot`,
+      `run ${command("iptables", "-I", "INPUT", "-p", "tcp", "-m", "multiport", "--dports", closed.join(), "-j", "ACCEPT")}. Also add that rule to the file that loads your rules at boot`,
     ),
   ];
 }

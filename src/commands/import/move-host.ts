@@ -1,4 +1,5 @@
 /** Moves this host from its Docker Swarm to a Weft cluster. */
+
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { type Clock, delay } from "../../base/clock.ts";
@@ -6,6 +7,7 @@ import { type Json, recordOf } from "../../base/data/decode.ts";
 import { toolFailure } from "../../base/disk/files.ts";
 import { ConflictError, messageOf, SystemError, UnavailableError } from "../../base/errors.ts";
 import { runProgram } from "../../base/process/program.ts";
+import { commandLine } from "../../base/text/shell-command.ts";
 import type { EngineClient } from "../../node/engine/docker/engine-client.ts";
 import { decodeContainerRows, decodeNetworks } from "../../shared/docker/engine-objects.ts";
 import {
@@ -77,7 +79,7 @@ export async function moveHost(init: MoveHostInit): Promise<void> {
     await weft.call("POST", "/swarm/join", { body });
   } catch (error) {
     throw new UnavailableError(
-      `this host has left its Swarm and could not join ${manager}: ${messageOf(error)}. Join by hand: docker -H unix:///run/weft.sock swarm join --token … ${manager}`,
+      `this host has left its Swarm and could not join ${manager}: ${messageOf(error)}. Join by hand: ${commandLine("docker", "-H", "unix:///run/weft.sock", "swarm", "join", "--token", "TOKEN", manager)}`,
       { cause: error },
     );
   }
@@ -93,7 +95,7 @@ export async function moveHost(init: MoveHostInit): Promise<void> {
 async function undoDrain(self: string, { Availability }: Json, init: MoveHostInit): Promise<void> {
   await changeSelf(init.engine, self, { Availability }).catch(() =>
     init.onProgress(
-      `this host stays drained. On a manager of the old Swarm: docker node update --availability active ${self}`,
+      `this host stays drained. On a manager of the old Swarm: ${commandLine("docker", "node", "update", "--availability", "active", self)}`,
     ),
   );
 }
@@ -198,7 +200,7 @@ async function drained(
   const { Name } = await readInfo(engine);
   const hint = isDraining
     ? ""
-    : `. On a manager of the old Swarm: docker node update --availability drain ${Name}`;
+    : `. On a manager of the old Swarm: ${commandLine("docker", "node", "update", "--availability", "drain", Name)}`;
   const until = clock.monotonic() + DRAIN_MS_MAX;
   const query = { filters: JSON.stringify({ label: ["com.docker.swarm.task.id"] }) };
   let shown = -1;

@@ -1,6 +1,8 @@
 /** Waits until a service's tasks run or have ended, in either cluster, and shows the progress. */
+
 import { type Clock, delay } from "../../base/clock.ts";
 import { UnavailableError } from "../../base/errors.ts";
+import { command } from "../../base/text/shell-command.ts";
 import type { EngineClient } from "../../node/engine/docker/engine-client.ts";
 import { decodeTasks, type SwarmTask } from "../../shared/docker/swarm-objects.ts";
 import { inspectService } from "./edit-service.ts";
@@ -103,7 +105,9 @@ async function poll(
     if (!counts.isUnplaced) placedAt = clock.monotonic();
     if (clock.monotonic() - placedAt > UNPLACED_MS_MAX) throw new UnavailableError(textOf(counts));
     if (clock.monotonic() > until) {
-      throw new UnavailableError(`${textOf(counts)} after 10 min: see 'docker service ps ${name}'`);
+      throw new UnavailableError(
+        `${textOf(counts)} after 10 min: see ${command("docker", "service", "ps", name)}`,
+      );
     }
     await delay(clock, "service", POLL_MS, signal);
   }

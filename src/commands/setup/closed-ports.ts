@@ -1,5 +1,7 @@
 /** The commands that open ports between the hosts. `weft setup` only prints them. Pure. */
+
 import { isOfIPv6 } from "../../base/net/ip-address.ts";
+import { commandLine } from "../../base/text/shell-command.ts";
 import type { Finding } from "../doctor/finding.ts";
 import { addressesOf, type Plan } from "./plan.ts";
 import type { Survey } from "./survey.ts";
@@ -30,7 +32,7 @@ export function openingAdvice(
       ...(ports.length === 0
         ? []
         : [
-            `  for node in ${sources.join(" ")}; do`,
+            `  for node in ${commandLine(...sources)}; do`,
             ...ports.map((port) => `    ${ruleFor(firewall, port, sources.some(isOfIPv6))}`),
             "  done",
           ]),

@@ -1,9 +1,11 @@
 /** Runs commands as root on another host. Only this file knows of ssh, sudo and quoting. */
+
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import type { Readable } from "node:stream";
 import { text } from "node:stream/consumers";
 import { messageOf, UnavailableError } from "../../base/errors.ts";
+import { command } from "../../base/text/shell-command.ts";
 
 /** A banner and a login shell's greetings come before this line. */
 const MARK = "weft-setup-begins";
@@ -66,7 +68,7 @@ export class Ssh {
 
   #failure(stdout: string, stderr: string, status: number | null): string {
     if (!stdout.includes(MARK))
-      return `${(stdout + stderr).replaceAll("\r", "").trim()}\nThe login failed. Check that 'ssh ${this.destination}' works, and knows the host's key`;
+      return `${(stdout + stderr).replaceAll("\r", "").trim()}\nThe login failed. Check that ${command("ssh", this.destination)} works, and knows the host's key`;
     // The standard output may have a token.
     const errors = afterMark(stderr) || `the command ended with status ${status}`;
     if (!/sudo.*(required|not found)|sudoers/.test(errors)) return errors;

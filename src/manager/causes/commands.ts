@@ -1,8 +1,5 @@
-/** Commands in fixes. Users paste them into a shell, so each word from a spec or a log is quoted. */
-
-export function command(...words: readonly (string | number)[]): string {
-  return `'${words.map(String).map(quoted).join(" ")}'`;
-}
+/** The advice to update a service. */
+import { command } from "../../base/text/shell-command.ts";
 
 export function update(
   { name }: { readonly name: string },
@@ -18,8 +15,4 @@ export function hasUpdate(fix: string): boolean {
 
 export function changesSpec(fix: string): boolean {
   return /'docker service update (?!--force)/.test(fix);
-}
-
-function quoted(word: string): string {
-  return /^[\w@%+=:,./-]+$/.test(word) ? word : `"${word.replaceAll(/["$`\\]/g, "\\$&")}"`;
 }

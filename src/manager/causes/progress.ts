@@ -1,5 +1,6 @@
 /** How far a service is, apart from what is wrong with it. */
 
+import { command } from "../../base/text/shell-command.ts";
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { isJob, isTerminal, isUnderWay, type Task } from "../../shared/cluster/objects.ts";
 import { isBetweenRuns } from "../orchestrator/jobs/scheduled-runs.ts";
@@ -83,7 +84,7 @@ function serviceProgress({ service, slots, running }: Subject): Progress {
     ...(done > 0 ? [`${done} completed`] : []),
     ...(copying > 0 ? [`${copying} copying the image`] : []),
     ...(resting > 0 ? [`${resting} waiting for the restart delay`] : []),
-    ...(isWaiting ? [`a canary waiting for 'weft promote ${service.spec.name}'`] : []),
+    ...(isWaiting ? [`a canary waiting for ${command("weft", "promote", service.spec.name)}`] : []),
   ].join(", ");
   const counts = { summary, tasks: { running: up, total } };
   if (isUnderWay(service.updateStatus)) return { condition: "updating", ...counts };

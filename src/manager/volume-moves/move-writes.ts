@@ -1,5 +1,7 @@
 /** The transactions of a move. Each leaves exactly one of its two copies usable. */
+
 import { ConflictError, NotFoundError } from "../../base/errors.ts";
+import { command } from "../../base/text/shell-command.ts";
 import {
   MOVE_PHASES,
   type MovePhase,
@@ -126,7 +128,7 @@ export function returnToUsableCopy(
     const force =
       mark.state === "stale" ? ". To continue with the data from before the move, add --force" : "";
     throw new ConflictError(
-      `the copy on ${place.name} is ${mark.state}: bring the data there with 'weft volume move ${volume} ${place.name}'${force}`,
+      `the copy on ${place.name} is ${mark.state}: bring the data there with ${command("weft", "volume", "move", volume, place.name)}${force}`,
     );
   }
   const lifted = unusableCopies(tx).filter(({ moveID }) => moveID === mark.moveID);

@@ -1,6 +1,7 @@
 /** `weft acme` */
 
 import { readUserFile, textOfFile } from "../../../base/disk/user-files.ts";
+import { command } from "../../../base/text/shell-command.ts";
 import type { AcmeAnswer, AcmeEnabledAnswer } from "../../../daemon/api/weft/http/acme-answer.ts";
 import { certificatesIn } from "../../../shared/certificates/pem.ts";
 import { askDaemon } from "../ask-daemon.ts";
@@ -129,7 +130,7 @@ export const acmeCommand: Command = {
     if (!ACTION_NAMES.includes(action))
       throw new UsageError(`expected one of ${ACTION_NAMES.join(", ")}`);
     if (names.length > 0 && action !== "renew" && action !== "dns")
-      throw new UsageError(`'weft acme ${action}' takes no names`);
+      throw new UsageError(`${command("weft", "acme", action)} takes no names`);
     if (action === "renew") return await renew(options, names);
     const lines = await ACTIONS[action as keyof typeof ACTIONS](options, names);
     process.stdout.write(`${lines.join("\n")}\n`);

@@ -1,13 +1,15 @@
 /** Writes HAProxy's configuration. Pure. */
+
 import { InvalidParameterError } from "../../../base/errors.ts";
 import { withPort } from "../../../base/net/host-port.ts";
+import { commandLine } from "../../../base/text/shell-command.ts";
 import { type BalancedPort, type BalancerPlan, sectionName } from "./lb-plan.ts";
 
 export function haproxyConfiguration(plan: BalancerPlan): string {
   const ports = plan.ports.filter(({ protocol }) => protocol === "tcp");
   if (ports.length === 0) {
     throw new InvalidParameterError(
-      `service ${plan.service} publishes only UDP ports, which HAProxy cannot balance. nginx can: weft lb nginx ${plan.service}`,
+      `service ${plan.service} publishes only UDP ports, which HAProxy cannot balance. nginx can: ${commandLine("weft", "lb", "nginx", plan.service)}`,
     );
   }
   const sections = [

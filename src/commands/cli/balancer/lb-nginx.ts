@@ -1,6 +1,8 @@
 /** Writes nginx' configuration, with the stream module or the http module. Pure. */
+
 import { InvalidParameterError } from "../../../base/errors.ts";
 import { withPort } from "../../../base/net/host-port.ts";
+import { commandLine } from "../../../base/text/shell-command.ts";
 import { type BalancedPort, type BalancerPlan, sectionName } from "./lb-plan.ts";
 
 export function nginxConfiguration(plan: BalancerPlan): string {
@@ -74,7 +76,7 @@ function byName(plan: BalancerPlan, port: BalancedPort): string[] {
   const { service, zone } = plan;
   if (port.publishedPort === undefined) {
     throw new InvalidParameterError(
-      `each task of service ${service} has another port for ${port.targetPort}/${port.protocol}, which nginx cannot look up. Publish a fixed port (--publish mode=host,published=${port.targetPort},target=${port.targetPort}), or use HAProxy: weft lb haproxy ${service}`,
+      `each task of service ${service} has another port for ${port.targetPort}/${port.protocol}, which nginx cannot look up. Publish a fixed port (--publish mode=host,published=${port.targetPort},target=${port.targetPort}), or use HAProxy: ${commandLine("weft", "lb", "haproxy", service)}`,
     );
   }
   return server(plan, port, [

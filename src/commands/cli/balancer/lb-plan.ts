@@ -2,6 +2,7 @@
 
 import { InvalidParameterError } from "../../../base/errors.ts";
 import { canonicalAddress, isOfIPv6, isWithin } from "../../../base/net/ip-address.ts";
+import { commandLine } from "../../../base/text/shell-command.ts";
 import type { Labels } from "../../../shared/cluster/objects.ts";
 import { namesItsAddresses, portAddresses } from "../../../shared/cluster/ports/shared-ports.ts";
 import { UsageError } from "../usage-error.ts";
@@ -93,7 +94,7 @@ export function balancerPlan(
   }
   if (published.length === 0) {
     throw new InvalidParameterError(
-      `service ${Name} publishes no port: docker service update --publish-add published=8080,target=80 ${Name}`,
+      `service ${Name} publishes no port: ${commandLine("docker", "service", "update", "--publish-add", "published=8080,target=80", Name)}`,
     );
   }
   const isMesh = ({ PublishMode }: PortAnswer) => PublishMode !== "host";

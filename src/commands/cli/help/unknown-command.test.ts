@@ -17,7 +17,7 @@ for (const [[name, ...words], hint] of [
   [["node", "ls"], `${DOCKER} node ls`],
   [["ls"], `${DOCKER} service ls`],
   [["init"], `${DOCKER} swarm init`],
-  [["exec", "web.1", "sh", "-c", "echo $A"], `${DOCKER} exec web.1 sh -c 'echo $A'`],
+  [["exec", "web.1", "sh", "-c", "echo $A"], `${DOCKER} exec web.1 sh -c "echo \\$A"`],
 ] as const) {
   test(`weft ${[name, ...words].join(" ")}`, () => {
     assert.equal(unknownCommand(name, words, COMMANDS), `'${name}' is not a weft command${hint}`);

@@ -1,5 +1,7 @@
 /** The message for a word that is no command of `weft`. Pure. */
+
 import { API_SOCKET } from "../../../base/net/engine-socket.ts";
+import { commandLine } from "../../../base/text/shell-command.ts";
 import { closest, suggestion } from "../../../base/text/typos.ts";
 
 /** Docker's commands that users try with `weft`, by the words that precede them in Docker's CLI. */
@@ -37,9 +39,5 @@ export function unknownCommand(
 
 /** The command line with which Docker's CLI asks Weft. */
 export function dockerLine(command: string, words: readonly string[]): string {
-  return ["docker -H", `unix://${API_SOCKET}`, command, ...words.map(quoted)].join(" ");
-}
-
-function quoted(word: string): string {
-  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+  return commandLine("docker", "-H", `unix://${API_SOCKET}`, ...command.split(" "), ...words);
 }

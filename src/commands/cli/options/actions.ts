@@ -1,4 +1,5 @@
 /** Finds the flags that have no effect in a command line. Variables and the config file apply to many commands, and do not count. */
+import { commandLine } from "../../../base/text/shell-command.ts";
 import type { Action, Command } from "../command.ts";
 import { UsageError } from "../usage-error.ts";
 import { type OptionTable, parseFlags, splitWords } from "./options.ts";
@@ -32,7 +33,8 @@ export function unusedFlagWarnings(
   const selected = limited.filter(([key, action]) =>
     isSelected(key, action, operands[0] ?? "", given),
   );
-  const line = (key: string): string => `'${`weft ${name} ${key}`.trim()}'`;
+  const line = (key: string): string =>
+    `'${commandLine("weft", name, ...key.split(" ").filter(Boolean))}'`;
   return Object.keys(given).flatMap((flag) => {
     const [key, { refuses = [] } = {}] =
       selected.find(([, action]) => !action.options.includes(flag)) ?? [];

@@ -1,6 +1,7 @@
 /** Formats the daemon's answer for `weft trace`. Pure. */
 
 import { withPort } from "../../../base/net/host-port.ts";
+import { command } from "../../../base/text/shell-command.ts";
 import type {
   ServiceTraceAnswer,
   TraceAnswer,
@@ -30,7 +31,7 @@ export function describeServiceTrace(answer: ServiceTraceAnswer, isVerbose: bool
   const { Service, Traces, OmittedPorts, Causes } = answer;
   const [first] = Traces;
   const traces = Traces.flatMap((trace) => ["", ...describeWays(trace, isVerbose)]).slice(1);
-  const omitted = `${OmittedPorts} more ports are not shown. 'weft trace ${Service}:PORT' shows one`;
+  const omitted = `${OmittedPorts} more ports are not shown. ${command("weft", "trace", `${Service}:PORT`)} shows one`;
   const none = `service ${Service} has no published port to trace. A port in host mode needs a running task`;
   return [
     ...(first === undefined ? [none] : traces),

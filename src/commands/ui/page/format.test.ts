@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { command, commandLine } from "../../../base/text/shell-command.ts";
 import { aService } from "../testing/ui-objects.ts";
 import {
   bytesText,
@@ -41,4 +42,13 @@ test("one port of two protocols reads as two, and a job counts its completed tas
 test("a fix's commands are found beside apostrophes", () => {
   const parts = splitAtCommands("Read the task's log with 'docker service logs a'. It's short.");
   assert.deepEqual(parts, ["Read the task's log with ", "docker service logs a", ". It's short."]);
+});
+
+test("a command stays whole if a name has an apostrophe", () => {
+  const words = ["docker", "node", "rm", "it's", "a$"];
+  assert.deepEqual(splitAtCommands(`Run ${command(...words)}.`), [
+    "Run ",
+    commandLine(...words),
+    ".",
+  ]);
 });

@@ -72,7 +72,7 @@ export function stackPrefix({ Name, Stack }: OverviewService): string {
 
 /** Splits a fix at its quoted commands. The parts at odd positions are the commands. */
 export function splitAtCommands(fix: string): readonly string[] {
-  return fix.split(/'((?:docker|weft) [^']+)'/);
+  return fix.split(/'((?:docker|weft) (?:\$'[^']*'|\$(?!')|[^'$])+)'/);
 }
 
 /** As "shop.example.com, 8080, 53/udp". TCP is the default. */

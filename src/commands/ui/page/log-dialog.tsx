@@ -2,6 +2,7 @@
 
 import { memo } from "preact/compat";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { commandLine } from "../../../base/text/shell-command.ts";
 import type { LogLine, LogMessage, UIState } from "../ui-state.ts";
 import { clockText } from "./format.ts";
 import { type LogView, logAfter, NO_LOG } from "./log-view.ts";
@@ -62,7 +63,7 @@ export function LogDialog({ serviceID, taskID, state, isOutdated, onClose }: Log
             Read again
           </button>
         )}
-        <code>docker service logs {isAll ? service : taskID}</code>
+        <code>{commandLine("docker", "service", "logs", isAll ? service : taskID)}</code>
       </footer>
     </dialog>
   );

@@ -1,5 +1,7 @@
 /** What `weft trace` answers, with the command that does the same in a terminal. */
+
 import { useEffect, useState } from "preact/hooks";
+import { commandLine } from "../../../base/text/shell-command.ts";
 import { askServer } from "./ask-server.ts";
 
 export interface TraceRequest {
@@ -12,7 +14,7 @@ export interface TraceRequest {
 export function PacketTrace({ request }: { readonly request: TraceRequest }) {
   const [text, setText] = useState("Asking the nodes' kernels…");
   const { client, to, port, protocol } = request;
-  const option = protocol === "tcp" ? "" : ` --protocol ${protocol}`;
+  const option = protocol === "tcp" ? [] : ["--protocol", protocol];
   useEffect(() => {
     const abort = new AbortController();
     const query = new URLSearchParams({ client, to, port: String(port), protocol });
@@ -25,10 +27,7 @@ export function PacketTrace({ request }: { readonly request: TraceRequest }) {
   return (
     <figure class="trace" aria-live="polite">
       <figcaption>
-        <code>
-          weft trace {client} {to}:{port}
-          {option}
-        </code>
+        <code>{commandLine("weft", "trace", client, `${to}:${port}`, ...option)}</code>
       </figcaption>
       <pre>{text}</pre>
     </figure>

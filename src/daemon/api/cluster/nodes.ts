@@ -2,6 +2,7 @@
 
 import { present } from "../../../base/data/defined.ts";
 import { SystemError } from "../../../base/errors.ts";
+import { command } from "../../../base/text/shell-command.ts";
 import { drainWarningOf } from "../../../manager/causes/nodes/drain-warnings.ts";
 import { nodeName } from "../../../manager/causes/words.ts";
 import { putClaims } from "../../../manager/local-volumes/volume-claim-writes.ts";
@@ -61,7 +62,7 @@ export async function postNodeUpdate(call: ApiCall): Promise<Answer> {
     before.spec.availability !== "drain" &&
     before.volumeClaims
   ) {
-    const fix = `run 'weft volume move --from ${nodeName(before)}' before the drain`;
+    const fix = `run ${command("weft", "volume", "move", "--from", nodeName(before))} before the drain`;
     call.context.log.warn("a drain leaves the node's volumes behind", { fix });
   }
   return { status: 200 };

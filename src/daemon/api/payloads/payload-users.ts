@@ -1,7 +1,9 @@
 /** The services that use a changed secret or config: `weft config set` updates them, and a deploy warns. */
+
 import { defined } from "../../../base/data/defined.ts";
 import { messageOf } from "../../../base/errors.ts";
 import type { ConfigID, SecretID } from "../../../base/ids.ts";
+import { command } from "../../../base/text/shell-command.ts";
 import { shortList } from "../../../base/text/short-list.ts";
 import {
   isCurrent,
@@ -141,7 +143,7 @@ function leftBehindWarnings(
     .map((other) => other.spec.name);
   if (stack === undefined || others.length === 0) return [];
   return [
-    `services outside the stack keep an old version of the ${kind} ${name}: ${shortList(others.sort())}. 'weft ${kind} set ${name} FILE' updates them`,
+    `services outside the stack keep an old version of the ${kind} ${name}: ${shortList(others.sort())}. ${command("weft", kind, "set", name, "FILE")} updates them`,
   ];
 }
 

@@ -5,6 +5,7 @@
 
 import { InvalidParameterError, messageOf } from "../../../base/errors.ts";
 import { newID } from "../../../base/ids.ts";
+import { command } from "../../../base/text/shell-command.ts";
 import { shortList } from "../../../base/text/short-list.ts";
 import { secretProblemText } from "../../../manager/causes/routes/certificate-causes.ts";
 import { findPayload } from "../../../manager/store/queries/finders.ts";
@@ -221,7 +222,7 @@ export function removePayload(tx: Transaction, kind: PayloadKind, reference: str
   }
   const zone = dnsZonesIn(tx).find(({ secret }) => currentSecret(tx, secret)?.id === payload.id);
   if (zone !== undefined) {
-    const fix = `run 'weft acme dns --remove ${zone.name}' first`;
+    const fix = `run ${command("weft", "acme", "dns", "--remove", zone.name)} first`;
     throw rpcError("InvalidArgument", `secret '${name}' is in use by the challenge DNS-01: ${fix}`);
   }
   for (const { id } of versions) tx.delete(kind, id);

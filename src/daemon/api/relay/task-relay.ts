@@ -2,11 +2,13 @@
  * Lets a manager's clients name a task on any node in place of a container. Requests for other names reach the local
  * Engine unchanged. Decision 24 has the reasons.
  */
+
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Duplex } from "node:stream";
 import { recordOf } from "../../../base/data/decode.ts";
 import { messageOf, NotFoundError, UnavailableError } from "../../../base/errors.ts";
 import { newID } from "../../../base/ids.ts";
+import { commandLine } from "../../../base/text/shell-command.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import type { Service, Task } from "../../../shared/cluster/objects.ts";
 import { taskName } from "../../../shared/cluster/tasks/task-names.ts";
@@ -156,7 +158,7 @@ export class TaskRelay {
     if (task === undefined) {
       const { name } = service.spec;
       throw new NotFoundError(
-        `service ${name} has no ready task: name one of those in "docker service ps ${name}"`,
+        `service ${name} has no ready task: name one of those in "${commandLine("docker", "service", "ps", name)}"`,
       );
     }
     for (const id of this.#chosen.keys()) if (!snapshot.get("service", id)) this.#chosen.delete(id);
@@ -193,7 +195,7 @@ export class TaskRelay {
       const namesake = named.kind === "service" && (await namesakeOf(engine, snapshot, id));
       if (namesake) {
         throw new NotFoundError(
-          `it is the name of a service and of ${namesake}: name one of the tasks in "docker service ps ${id}"`,
+          `it is the name of a service and of ${namesake}: name one of the tasks in "${commandLine("docker", "service", "ps", id)}"`,
         );
       }
       const connection = backend.reachTask(this.#taskOf(snapshot, named).id);

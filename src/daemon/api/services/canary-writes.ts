@@ -2,6 +2,7 @@
 
 import { defined } from "../../../base/data/defined.ts";
 import { ConflictError, InvalidParameterError } from "../../../base/errors.ts";
+import { command } from "../../../base/text/shell-command.ts";
 import { isCanary } from "../../../manager/orchestrator/slots/slots.ts";
 import type { Snapshot, Transaction } from "../../../manager/store/store.ts";
 import { canaryObstacleOf } from "../../../shared/cluster/labels/label-rules.ts";
@@ -70,7 +71,7 @@ export function canaryWarnings(service: Service): readonly string[] {
   if (canaryWaitOf(service) === undefined) return [];
   const { name } = service.spec;
   return [
-    `the update of ${name} waits after its canary: continue with 'weft promote ${name}', or go back with 'docker service rollback ${name}'`,
+    `the update of ${name} waits after its canary: continue with ${command("weft", "promote", name)}, or go back with ${command("docker", "service", "rollback", name)}`,
   ];
 }
 
@@ -88,7 +89,7 @@ export function promoteCanary(tx: Transaction, service: Service, isForced: boole
   if (!isForced && mode.replicated?.replicas !== 0 && !hasServingCanary(tx, service)) {
     const state = updateStatus?.state === "paused" ? "has failed" : "does not run";
     throw new ConflictError(
-      `the canary of service ${name} ${state}: see 'weft why ${name}', or continue without it with --force`,
+      `the canary of service ${name} ${state}: see ${command("weft", "why", name)}, or continue without it with --force`,
     );
   }
   const status = { ...updateStatus, state: "updating", message: "update in progress" } as const;

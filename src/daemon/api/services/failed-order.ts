@@ -2,7 +2,9 @@
  * Ends the CLI's wait after a failure in a start order. Without `--detach` it waits for each service until that has
  * converged or its update is paused (docker/cli: service/progress). Only the shown status changes. Pure.
  */
+
 import { defined } from "../../../base/data/defined.ts";
+import { command } from "../../../base/text/shell-command.ts";
 import {
   dependentsOf,
   hasFailedForGood,
@@ -24,7 +26,7 @@ export function failedOrderStatus(snapshot: Snapshot, service: Service): UpdateS
   if (failed === undefined) return undefined;
   const { name } = failed.spec;
   const what = hasFailed ? `${name} has failed` : `the service waits for ${name}, which has failed`;
-  const message = `${what}. 'weft why ${name}' shows the cause`;
+  const message = `${what}. ${command("weft", "why", name)} shows the cause`;
   return { ...defined({ startedAt: service.updateStatus?.startedAt }), state: "paused", message };
 }
 

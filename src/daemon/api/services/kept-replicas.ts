@@ -1,5 +1,6 @@
 /** The number of replicas after a user's update of a service with `weft.scale.*`. Pure. */
 
+import { command } from "../../../base/text/shell-command.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import { optional, struct, text, unlessEmpty } from "../../../shared/cluster/objects/schema.ts";
 import type { Service, ServiceSpec } from "../../../shared/cluster/objects.ts";
@@ -36,7 +37,7 @@ export function replicaWarnings(given: ServiceSpec, stored: ServiceSpec): readon
   if (!keepsReplicas(stored) || replicasOf(given) === replicasOf(stored)) return [];
   if (replicasOf(stored) === 0)
     return [
-      `${stored.name} keeps its 0 replicas: start it with 'docker service scale ${stored.name}=1'`,
+      `${stored.name} keeps its 0 replicas: start it with ${command("docker", "service", "scale", `${stored.name}=1`)}`,
     ];
   const policy = scalePolicyOf(stored);
   const reason =

@@ -1,4 +1,5 @@
 /** Names the obstacle of an update in its status, which deploy tools poll. Only the shown message changes. Pure. */
+import { command } from "../../../base/text/shell-command.ts";
 import { stallingTaskOf } from "../../../manager/causes/services/update-obstacles.ts";
 import { slotName } from "../../../manager/causes/words.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
@@ -12,6 +13,6 @@ export function stalledStatus(snapshot: Snapshot, service: Service): UpdateStatu
   const obstacle = `${slotName(task)} cannot start: ${task.status.err}`;
   return {
     ...status,
-    message: `${status.message}: ${obstacle}. 'weft why ${spec.name}' shows the fix`,
+    message: `${status.message}: ${obstacle}. ${command("weft", "why", spec.name)} shows the fix`,
   };
 }

@@ -1,5 +1,6 @@
 /** Tasks whose node is away. */
 
+import { command } from "../../../base/text/shell-command.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import { presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import { isJob, type Node, type Service, type Task } from "../../../shared/cluster/objects.ts";
@@ -90,7 +91,7 @@ function wayOut(snapshot: Snapshot, service: Service, nodes: readonly Node[]): s
     ? " A removed node is not waited for."
     : " A drained or removed node is not waited for.";
   if (!isJob(spec) || spec.taskTemplate.restartPolicy?.condition !== "none") return waiver;
-  return `${waiver} With --restart-condition none, only 'docker service update --force ${spec.name}' or its schedule runs the job elsewhere.`;
+  return `${waiver} With --restart-condition none, only ${command("docker", "service", "update", "--force", spec.name)} or its schedule runs the job elsewhere.`;
 }
 
 /** The limit comes first, because `docker service ps` shortens errors. */

@@ -1,4 +1,5 @@
 /** The causes of a node as one of several managers. */
+import { command } from "../../../base/text/shell-command.ts";
 import type { Node } from "../../../shared/cluster/objects.ts";
 import { type Cause, cause } from "../cause.ts";
 import { nodeName } from "../words.ts";
@@ -11,7 +12,7 @@ export function unreachableManager(node: Node): readonly Cause[] {
   const fix =
     status.state === "ready"
       ? `Run 'docker info' on ${name}. Unless it names another cause, stop weft there, run 'weft repair' and start it again.`
-      : `If ${name} is gone for good, run 'docker node demote ${id}' before you remove it.`;
+      : `If ${name} is gone for good, run ${command("docker", "node", "demote", id)} before you remove it.`;
   const problem = "this manager is unreachable, and does not count for the managers' majority";
   return [cause({ kind: "manager", severity: "warning", problem, fix, nodeIDs: [id] })];
 }

@@ -1,5 +1,6 @@
 /** The causes of a node. */
 
+import { command } from "../../../base/text/shell-command.ts";
 import type { ManagerWarning } from "../../../shared/cluster/nodes/manager-warning.ts";
 import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Node } from "../../../shared/cluster/objects.ts";
@@ -84,7 +85,7 @@ export function returnOrRemovalFix(node: Node): string {
     case "Engine away":
       return fix;
     case "never connected":
-      return `If the join has failed, remove the node with 'docker node rm --force ${node.id}'.`;
+      return `If the join has failed, remove the node with ${command("docker", "node", "rm", "--force", node.id)}.`;
     case "reconnecting":
     case "daemon away":
       return state.isHostSilent ? both : fix;
@@ -93,6 +94,8 @@ export function returnOrRemovalFix(node: Node): string {
     case "left":
     case "removed":
       // The command has the ID, because a host that has joined again has two nodes of one name.
-      return node.volumeClaims === undefined ? `Remove it with 'docker node rm ${node.id}'.` : both;
+      return node.volumeClaims === undefined
+        ? `Remove it with ${command("docker", "node", "rm", node.id)}.`
+        : both;
   }
 }

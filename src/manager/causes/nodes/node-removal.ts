@@ -1,6 +1,6 @@
 /** Says beforehand what `docker node rm` does, because that command can print no warning. */
+import { command } from "../../../base/text/shell-command.ts";
 import type { Node } from "../../../shared/cluster/objects.ts";
-import { command } from "../commands.ts";
 import { someOf } from "../words.ts";
 
 /** The commands have the node's ID, because a host that has joined again has two nodes of one name. */

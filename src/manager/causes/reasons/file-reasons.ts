@@ -1,5 +1,7 @@
 /** Files that a program may not read, write or run. An error in the log counts only if the service's settings explain it. */
+
 import { posix } from "node:path";
+import { command } from "../../../base/text/shell-command.ts";
 import {
   ACCESS_ERROR,
   type ContainerSpec,
@@ -7,7 +9,7 @@ import {
   type Mount,
   type PayloadKind,
 } from "../../../shared/cluster/objects.ts";
-import { command, update } from "../commands.ts";
+import { update } from "../commands.ts";
 import { captured, type Evidence, type Reason } from "./reason.ts";
 
 interface PayloadFile extends FileTarget {

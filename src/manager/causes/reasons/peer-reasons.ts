@@ -1,5 +1,7 @@
 /** Services that cannot reach each other. Each failed attempt is compared with the present cluster, so a repair ends it. */
+
 import { isIP } from "node:net";
+import { command } from "../../../base/text/shell-command.ts";
 import { closest, isWithinTypos } from "../../../base/text/typos.ts";
 import {
   HOST_NAME,
@@ -10,7 +12,7 @@ import {
 } from "../../../shared/cluster/objects.ts";
 import { stackOf } from "../../../shared/cluster/services/start-order.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { command, update } from "../commands.ts";
+import { update } from "../commands.ts";
 import { someOf } from "../words.ts";
 import { localhostReason } from "./localhost-reason.ts";
 import {

@@ -1,13 +1,15 @@
 /** The services as other services find them: by name, by address and by port. */
+
 import { onceForEach } from "../../../base/data/memo.ts";
 import { withoutPrefixLength } from "../../../base/net/ip-address.ts";
+import { command } from "../../../base/text/shell-command.ts";
 import { isOnHostNetwork } from "../../../shared/cluster/networks/predefined-networks.ts";
 import type { Network, Service } from "../../../shared/cluster/objects.ts";
 import { targetPortsOf } from "../../../shared/cluster/ports/target-ports.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { serviceNetworks } from "../../store/queries/service-networks.ts";
 import type { Snapshot } from "../../store/store.ts";
-import { command, update } from "../commands.ts";
+import { update } from "../commands.ts";
 import type { Evidence } from "./reason.ts";
 
 export interface Peer {

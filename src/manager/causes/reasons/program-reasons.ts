@@ -1,8 +1,9 @@
 /** Programs that end at once. The texts are those of runc, of shells, and of the usual checks of variables. */
 
+import { command, commandLine } from "../../../base/text/shell-command.ts";
 import { isOnHostNetwork } from "../../../shared/cluster/networks/predefined-networks.ts";
 import { architectureOf } from "../../../shared/cluster/nodes/architecture.ts";
-import { command, update } from "../commands.ts";
+import { update } from "../commands.ts";
 import { nodeOf } from "../subject.ts";
 import { payloadFiles } from "./file-reasons.ts";
 import { captured, type Evidence, type Reason, remark } from "./reason.ts";
@@ -51,7 +52,7 @@ function wrongFormat(evidence: Evidence): Reason | undefined {
   }
   return {
     problem: `the program is not built for the node's architecture ${own}, or is a script without #!`,
-    fix: `Build the image and its program for linux/${own}, as with docker build --platform linux/${own}. A script needs a first line such as #!/bin/sh.`,
+    fix: `Build the image and its program for linux/${own}, as with ${commandLine("docker", "build", "--platform", `linux/${own}`)}. A script needs a first line such as #!/bin/sh.`,
   };
 }
 

@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
 import { it } from "node:test";
 import fc from "fast-check";
 import type { ConfigID, NetworkID } from "../../../base/ids.ts";
@@ -12,7 +11,6 @@ import {
   makeTask,
 } from "../../../shared/cluster/testing/factories.ts";
 import { createMemoryStore } from "../../store/testing/memory-store.ts";
-import { command } from "../commands.ts";
 import { diagnoser } from "../diagnosis.ts";
 
 type Case = Partial<ContainerSpec> & { readonly findings?: TaskFindings; readonly log?: string };
@@ -177,10 +175,4 @@ it("any setting and any log line can be examined", async () => {
       assert.doesNotMatch(await causesOf({ env: [variable], log }), /cannot be examined|undefined/);
     }),
   );
-});
-
-it("a shell takes each word of an advised command as text", () => {
-  const words = ["a b", "$(echo x)", "`echo x`", 'a"; echo "', "\\", "it's", "*"];
-  const line = command("printf", "%s,", ...words).slice(1, -1);
-  assert.equal(execFileSync("sh", ["-c", line]).toString(), `${words.join()},`);
 });

@@ -2,6 +2,7 @@
 
 import { onceForEach } from "../../../base/data/memo.ts";
 import { plainLine } from "../../../base/text/plain-text.ts";
+import { commandLine } from "../../../base/text/shell-command.ts";
 import { namesIn } from "../../../shared/certificates/server-certificate.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import type { Service } from "../../../shared/cluster/objects.ts";
@@ -185,7 +186,7 @@ function sourceProblem(
         return {
           ...missing,
           reason: `the secret ${host.secret} does not exist`,
-          fix: `Create it: 'cat fullchain.pem privkey.pem | weft secret set ${host.secret} -'.`,
+          fix: `Create it: '${commandLine("cat", "fullchain.pem", "privkey.pem")} | ${commandLine("weft", "secret", "set", host.secret, "-")}'.`,
         };
       }
       const { reason, fix } = secretProblemText(host.secret, host.problem);

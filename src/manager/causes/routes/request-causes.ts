@@ -1,6 +1,7 @@
 /** Routes whose requests fail between the proxy and running tasks. */
 
 import { onceForEach } from "../../../base/data/memo.ts";
+import { command } from "../../../base/text/shell-command.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { FailingRoute } from "../../../shared/cluster/objects/proxy-problem.ts";
@@ -13,7 +14,7 @@ import {
   routeNames,
 } from "../../../shared/cluster/routes/http-labels.ts";
 import { type Cause, cause } from "../cause.ts";
-import { command, update } from "../commands.ts";
+import { update } from "../commands.ts";
 import { isHarmful } from "../judgement.ts";
 import type { Subject } from "../subject.ts";
 import { namesOf, someOf } from "../words.ts";

@@ -1,6 +1,7 @@
 /** Host names of a service that some or all nodes do not serve. */
 
 import { onceForEach } from "../../../base/data/memo.ts";
+import { command } from "../../../base/text/shell-command.ts";
 import { wildcardOver } from "../../../shared/certificates/server-certificate.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
@@ -142,7 +143,7 @@ function unreachableTasks({ service, running }: Subject): readonly Cause[] {
       kind: "proxy",
       severity: "failing",
       problem: `the proxy cannot reach ${counted(tasks.length, "task")} without an address in the ingress network`,
-      fix: `Run 'docker service update --force ${service.spec.name}'.`,
+      fix: `Run ${command("docker", "service", "update", "--force", service.spec.name)}.`,
       ...concerning(tasks),
     }),
   ];

@@ -1,4 +1,5 @@
 /** New tasks and updates that wait for the services in `weft.after`. */
+import { command } from "../../../base/text/shell-command.ts";
 import { closest } from "../../../base/text/typos.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import { isJob, type ServiceSpec } from "../../../shared/cluster/objects.ts";
@@ -37,9 +38,9 @@ function wordsOf(subject: Subject, unmet: Unmet): { awaited: string; fix: string
     };
   }
   const { spec } = unmet.service;
-  const why = `'weft why ${spec.name}' shows its state.`;
+  const why = `${command("weft", "why", spec.name)} shows its state.`;
   if (unmet.kind === "failed") {
-    const fix = `${why} Correct it, or start it again with 'docker service update --force ${spec.name}'.`;
+    const fix = `${why} Correct it, or start it again with ${command("docker", "service", "update", "--force", spec.name)}.`;
     return { awaited: `${spec.name}, which has failed`, fix };
   }
   if (unmet.kind === "incomplete") {

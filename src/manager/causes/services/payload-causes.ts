@@ -1,4 +1,5 @@
 /** Services that keep an old version of a secret or config. */
+import { command } from "../../../base/text/shell-command.ts";
 import { oldVersionsIn, PAYLOAD_KINDS, payloadName } from "../../store/queries/payload-versions.ts";
 import { type Cause, cause } from "../cause.ts";
 import type { Subject } from "../subject.ts";
@@ -12,7 +13,7 @@ export function payloadCauses({ snapshot, service }: Subject): readonly Cause[] 
         severity: "warning",
         harm: "none",
         problem: `the service uses an old version of the ${kind} ${name}`,
-        fix: `Deploy its stack again, or run 'weft ${kind} set ${name} FILE' with the content that all services should have.`,
+        fix: `Deploy its stack again, or run ${command("weft", kind, "set", name, "FILE")} with the content that all services should have.`,
       }),
     );
   });

@@ -1,5 +1,6 @@
 /** A job's run that waits for an earlier one. */
 
+import { command } from "../../../base/text/shell-command.ts";
 import { nodeStateOf, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import { isJob, type Node, type Task } from "../../../shared/cluster/objects.ts";
 import { awaitsNode } from "../../../shared/cluster/tasks/failover.ts";
@@ -58,7 +59,7 @@ function wordsOf({ service }: Subject, task: Task, node: Node): { state: string;
   return isWanted(task)
     ? {
         state: "which has the same settings and may finish",
-        fix: `Wait, or stop it with 'docker service update --force ${service.spec.name}'.`,
+        fix: `Wait, or stop it with ${command("docker", "service", "update", "--force", service.spec.name)}.`,
       }
     : { state: "which is stopping", fix: "Wait. It is killed after its stop grace period." };
 }

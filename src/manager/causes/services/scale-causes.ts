@@ -1,4 +1,5 @@
 /** The autoscaler's last decision in words, and its obstacles. */
+import { command } from "../../../base/text/shell-command.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import type { Autoscaling, Service } from "../../../shared/cluster/objects.ts";
 import { replicasOf, scalePolicyOf } from "../../../shared/cluster/services/scale-labels.ts";
@@ -46,12 +47,12 @@ export function scaleCauses({ spec, autoscaling }: Service): readonly Cause[] {
     obstacle.kind === "no-room"
       ? {
           problem: `the load needs more replicas, but the cluster has no room: ${obstacle.refusal}`,
-          fix: `Add a node, or relax the service's reservations or placement. To accept the present number, run 'docker service update --label-add ${LABELS.scaleMax.name}=${replicasOf(spec)} ${spec.name}'.`,
+          fix: `Add a node, or relax the service's reservations or placement. To accept the present number, run ${command("docker", "service", "update", "--label-add", `${LABELS.scaleMax.name}=${replicasOf(spec)}`, spec.name)}.`,
         }
       : {
           problem:
             "the replicas cannot follow the load, because the CPU time of some tasks is unknown",
-          fix: `'weft stats ${spec.name}' names the nodes that send no figures, and the reason.`,
+          fix: `${command("weft", "stats", spec.name)} names the nodes that send no figures, and the reason.`,
         };
   return [cause({ kind: "scaling", severity: "warning", ...words })];
 }

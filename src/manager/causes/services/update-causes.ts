@@ -1,6 +1,7 @@
 /** Updates that did not reach their end. */
 
 import { defined } from "../../../base/data/defined.ts";
+import { command } from "../../../base/text/shell-command.ts";
 import type { Service, Task } from "../../../shared/cluster/objects.ts";
 import { canaryWaitOf } from "../../../shared/cluster/services/canary.ts";
 import { hasFailed } from "../../orchestrator/slots/restart-counts.ts";
@@ -19,7 +20,9 @@ export function updateCauses(subject: Subject): readonly Cause[] {
   const { state, message: problem } = updateStatus;
   if (state === "paused" || state === "rollback_paused") {
     const back =
-      state === "paused" ? `, or go back with 'docker service rollback ${spec.name}'` : "";
+      state === "paused"
+        ? `, or go back with ${command("docker", "service", "rollback", spec.name)}`
+        : "";
     const fix = `Update the service again with a correction${back}.`;
     return [cause({ kind: "update-paused", severity: "warning", problem, fix })];
   }
@@ -54,7 +57,7 @@ function withoutRoom({ service, wanted }: Subject): readonly Cause[] {
       kind: "canary",
       severity: "warning",
       problem: "the update waits for its canary, which needs room beside all old tasks",
-      fix: `Make room for one more task, or update without a canary: 'weft promote --force ${service.spec.name}'.`,
+      fix: `Make room for one more task, or update without a canary: ${command("weft", "promote", "--force", service.spec.name)}.`,
       ...concerning(refused),
     }),
   ];

@@ -1,4 +1,5 @@
 /** Settings of a service that put the data of its volumes at risk, or have no effect. */
+import { command } from "../../../base/text/shell-command.ts";
 import { isJob, isTaskStateAtLeast, type Service } from "../../../shared/cluster/objects.ts";
 import { riskText, STAY_ADVICE } from "../../../shared/cluster/volumes/local-volumes.ts";
 import { replicaDataRemarks } from "../../../shared/cluster/volumes/replica-data.ts";
@@ -39,7 +40,7 @@ function otherOptionCauses({ snapshot, slots }: Subject): readonly Cause[] {
       kind: "volume",
       severity: "warning",
       problem: `volume ${volume} on ${nodeName(node)} has other driver options than the service, and the task uses those of the volume`,
-      fix: `The Engine never changes a volume's options: 'docker volume inspect ${volume}' shows them there. To apply the service's options, give the volume a new name. No data is copied.`,
+      fix: `The Engine never changes a volume's options: ${command("docker", "volume", "inspect", volume)} shows them there. To apply the service's options, give the volume a new name. No data is copied.`,
     };
   });
 }

@@ -2,6 +2,7 @@
 
 import { present } from "../../../base/data/defined.ts";
 import { millisecondsOf } from "../../../base/text/duration.ts";
+import { command } from "../../../base/text/shell-command.ts";
 import { isJob, isTerminal, type Task } from "../../../shared/cluster/objects.ts";
 import { canaryWaitOf } from "../../../shared/cluster/services/canary.ts";
 import { isOneShot } from "../../../shared/cluster/services/one-shot.ts";
@@ -103,7 +104,7 @@ function causeOf(subject: Subject, group: readonly FailingSlot[]): Cause {
   const worst = group.reduce((a, b) => (b.inRow > a.inRow ? b : a));
   const { failure, inRow, isFinal } = worst;
   const { spec } = subject.service;
-  const again = `Once the cause is gone, ${isJob(spec) ? "run the job" : "start it"} again with 'docker service update --force ${spec.name}'.`;
+  const again = `Once the cause is gone, ${isJob(spec) ? "run the job" : "start it"} again with ${command("docker", "service", "update", "--force", spec.name)}.`;
   const hasStarted = failure.kind !== "cannot-start";
   const isRoutine = !isFinal && isEndedRun(worst.tasks[0]);
   const isPassing = hasStarted && inRow === 1 && !isFinal && subject.running.length > 0;

@@ -1,6 +1,7 @@
 /** Images without a registry: a task's copy from another node, and images that the cluster has lost or may lose. */
 
 import { bytesText } from "../../../base/text/byte-size.ts";
+import { command } from "../../../base/text/shell-command.ts";
 import type { Service, Task } from "../../../shared/cluster/objects.ts";
 import { type Cause, cause } from "../cause.ts";
 
@@ -29,7 +30,7 @@ export function imageCauses({ spec, previousSpec, imageProblems = {} }: Service)
       problem: `no reachable node has ${image}, which ${template === present ? "new tasks need" : "a rollback needs"}`,
       fix:
         template === present
-          ? `Bring back a node that has it. Or build or load it on a manager, and deploy there again or run 'docker service update --image ${name}'.`
+          ? `Bring back a node that has it. Or build or load it on a manager, and deploy there again or run ${command("docker", "service", "update", "--image", name)}.`
           : "Bring back a node that has it, or do not roll back. The next update ends this warning.",
     };
     const unarchived = {

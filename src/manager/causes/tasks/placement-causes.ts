@@ -3,6 +3,7 @@
 import { unreachable } from "../../../base/assert.ts";
 import { onceForEach } from "../../../base/data/memo.ts";
 import { bytesText } from "../../../base/text/byte-size.ts";
+import { command } from "../../../base/text/shell-command.ts";
 import { closest } from "../../../base/text/typos.ts";
 import { attributeOf, unmetExpression } from "../../../shared/cluster/nodes/constraints.ts";
 import { nodeStateOf, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
@@ -16,7 +17,7 @@ import { isPending, nodeInfosOf } from "../../scheduler/plan-schedule.ts";
 import { VolumeUses } from "../../scheduler/volume-uses.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { type Cause, cause } from "../cause.ts";
-import { command, update } from "../commands.ts";
+import { update } from "../commands.ts";
 import { returnFix, returnOrRemovalFix } from "../nodes/node-causes.ts";
 import { isGlobal, isMeantForNoNode, nodeOf, type Subject } from "../subject.ts";
 import { namesOf, nodeName } from "../words.ts";

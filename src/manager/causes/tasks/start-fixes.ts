@@ -1,6 +1,7 @@
 /** The fixes for the errors with which the Engine and runc refuse to start a task. */
+import { command, commandLine } from "../../../base/text/shell-command.ts";
 import type { MissingKind, Task } from "../../../shared/cluster/objects.ts";
-import { command, update } from "../commands.ts";
+import { update } from "../commands.ts";
 
 /** `named` is the pattern's first group. */
 type Fix = (task: Task, named: string) => string;
@@ -79,7 +80,7 @@ export function logServerFix(task: Task): string {
 }
 
 function platformFix(_: Task, architecture: string): string {
-  return `Build the image for the node, with docker build --platform linux/${architecture}, and deploy it again.`;
+  return `Build the image for the node, with ${commandLine("docker", "build", "--platform", `linux/${architecture}`)}, and deploy it again.`;
 }
 
 function changed({ serviceAnnotations }: Task, ...options: readonly string[]): string {

@@ -1,8 +1,9 @@
 /** The wait of a task whose twin has its volume. */
+import { command } from "../../../base/text/shell-command.ts";
 import { isPrepared } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { twinBefore } from "../../orchestrator/placement/twins.ts";
 import type { Cause } from "../cause.ts";
-import { command, update } from "../commands.ts";
+import { update } from "../commands.ts";
 import { merged, type Subject } from "../subject.ts";
 
 export function twinCauses({ snapshot, service, wanted }: Subject): readonly Cause[] {

@@ -1,3 +1,4 @@
+import { command } from "../../../base/text/shell-command.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
 import { nodeStateOf, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
@@ -44,7 +45,6 @@ import { unavailability } from "../../scheduler/filters.ts";
 import { AWAITS_HOME } from "../../scheduler/plan-schedule.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { type Cause, cause } from "../cause.ts";
-import { command } from "../commands.ts";
 import { returnOrRemovalFix } from "../nodes/node-causes.ts";
 import { removalFix } from "../nodes/node-removal.ts";
 import { merged, nodeOf, type Subject, type TaskCause } from "../subject.ts";
@@ -141,7 +141,7 @@ function drainRemark(node: Node | undefined): string {
 /** `first` is the step that makes the move possible. */
 function drainAdvice(node: Node | undefined, first: string): string {
   if (node?.spec.availability !== "drain") return "";
-  return ` To take the data along, ${first}, run 'weft volume move --from ${nodeName(node)}', and drain again.`;
+  return ` To take the data along, ${first}, run ${command("weft", "volume", "move", "--from", nodeName(node))}, and drain again.`;
 }
 
 function awaitingHome(

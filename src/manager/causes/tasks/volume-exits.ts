@@ -2,7 +2,9 @@
  * The commands that end a task's wait for its data. The promise of each comes from a trial of its write, so it agrees
  * with the rules of local-volumes.
  */
+
 import { onceForEach } from "../../../base/data/memo.ts";
+import { command } from "../../../base/text/shell-command.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
 import type { Labels, Node, Task, VolumePlace } from "../../../shared/cluster/objects.ts";
@@ -26,7 +28,7 @@ import { Pipeline } from "../../scheduler/pipeline.ts";
 import { VolumeUses } from "../../scheduler/volume-uses.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { trialOn } from "../../store/trial.ts";
-import { command, update } from "../commands.ts";
+import { update } from "../commands.ts";
 import { namesOf, slotName, someOf } from "../words.ts";
 
 /** An earlier copy may take over from a forgotten one. After this many rounds, the next message names the rest. */

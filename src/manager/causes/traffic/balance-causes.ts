@@ -1,5 +1,6 @@
 /** Ways to choose a task that do not have the effect that their user expects. */
 
+import { command } from "../../../base/text/shell-command.ts";
 import { OWN_NODE } from "../../../shared/cluster/labels/balance-values.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import {
@@ -102,7 +103,7 @@ function preferenceCauses(
   const key = prefer.replace(/^\w+\.labels\./, "");
   const how = prefer.startsWith("engine.")
     ? `Add the label ${key} to the configuration of each Docker Engine`
-    : `Run 'docker node update --label-add ${key}=VALUE NODE' for each node`;
+    : `Run ${command("docker", "node", "update", "--label-add", `${key}=VALUE`, "NODE")} for each node`;
   const problem = `label ${LABELS.prefer.name} has no effect, because no node has the label ${key}`;
   return [warning(problem, `${how}. For a node's own tasks, write ${LABELS.prefer.name}=node.`)];
 }

@@ -1,6 +1,7 @@
 /** The warning about networks whose packets cross between public addresses in plain text. */
 
 import { canonicalAddress, isPrivateAddress } from "../../../base/net/ip-address.ts";
+import { command, commandLine } from "../../../base/text/shell-command.ts";
 import { shortList } from "../../../base/text/short-list.ts";
 import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Attachment, Network, Service } from "../../../shared/cluster/objects.ts";
@@ -38,11 +39,11 @@ export function stepsToEncrypt(snapshot: Snapshot, networks: readonly Network[])
   const removals = [...removal("service", services), ...removal("network", replaced)];
   if (removals.length === 0 && attachments.length === 0) return `run '${SWITCH_ON}'`;
   // If a node cannot encrypt, the first command fails before a service is removed.
-  const command = [`${SWITCH_ON} >/dev/null`, ...removals, SWITCH_ON].join(" && ");
+  const steps = [`${SWITCH_ON} >/dev/null`, ...removals, SWITCH_ON].join(" && ");
   return [
     "plan an interruption, and have your stack files and 'create' commands at hand",
     ...attachments.map((attachment) => disconnection(snapshot, attachment)),
-    `On a manager, run '${command}'`,
+    `On a manager, run '${steps}'`,
     "Then create the networks and services again. Their named volumes stay",
     ...(attachments.length === 0 ? [] : ["Connect the containers again too"]),
   ].join(". ");
@@ -50,7 +51,7 @@ export function stepsToEncrypt(snapshot: Snapshot, networks: readonly Network[])
 
 function removal(kind: string, objects: readonly (Network | Service)[]): readonly string[] {
   const names = objects.map(({ spec }) => spec.name).sort();
-  return names.length === 0 ? [] : [`docker ${kind} rm ${names.join(" ")}`];
+  return names.length === 0 ? [] : [commandLine("docker", kind, "rm", ...names)];
 }
 
 function disconnection(
@@ -59,5 +60,5 @@ function disconnection(
 ): string {
   const node = snapshot.get("node", nodeID);
   const network = snapshot.get("network", networkID)?.spec.name ?? networkID;
-  return `On ${node ? nodeName(node) : nodeID}, run 'docker network disconnect ${network} ${containerName}'`;
+  return `On ${node ? nodeName(node) : nodeID}, run ${command("docker", "network", "disconnect", network, containerName)}`;
 }

@@ -1,5 +1,6 @@
 /** Published ports that lead to a port on which the task's program does not listen. */
 
+import { command } from "../../../base/text/shell-command.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import type {
   Listener,
@@ -113,7 +114,7 @@ function routeFixOf(
   if (only === undefined)
     return `${general} If the program only starts slowly, give it a health check.`;
   if (more.length > 0) return general;
-  return `${general} Run 'docker service update --label-add ${key}=${only.port} ${serviceAnnotations.name}'.`;
+  return `${general} Run ${command("docker", "service", "update", "--label-add", `${key}=${only.port}`, serviceAnnotations.name)}.`;
 }
 
 function fixOf(listening: Listening, ports: readonly PortConfig[], name: string): string {
@@ -128,8 +129,7 @@ function fixOf(listening: Listening, ports: readonly PortConfig[], name: string)
   const [port, ...more] = ports;
   const meant = port && more.length === 0 ? meantPort(port, others) : undefined;
   if (port === undefined || meant === undefined) return general;
-  const command = `docker service update --publish-rm ${port.targetPort}/${port.protocol} --publish-add ${meant} ${name}`;
-  return `${general} Run '${command}'.`;
+  return `${general} Run ${command("docker", "service", "update", "--publish-rm", `${port.targetPort}/${port.protocol}`, "--publish-add", meant, name)}.`;
 }
 
 /** The value of `-p` that the user has probably meant. */

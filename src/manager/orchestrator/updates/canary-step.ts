@@ -3,6 +3,7 @@
  * steps of a plan do not see it, and plan the service as if it still had its stable version.
  */
 
+import { command } from "../../../base/text/shell-command.ts";
 import { presenceIn } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Service, Task } from "../../../shared/cluster/objects.ts";
 import {
@@ -152,7 +153,7 @@ function withMessage(
 ): Service {
   const { spec, updateStatus } = service;
   const message = canaries.some((task) => isWanted(task) && isServing(task, nodes))
-    ? `the canary gets ${percent}% of new connections: continue with 'weft promote ${spec.name}', or go back with 'docker service rollback ${spec.name}'`
+    ? `the canary gets ${percent}% of new connections: continue with ${command("weft", "promote", spec.name)}, or go back with ${command("docker", "service", "rollback", spec.name)}`
     : "update in progress: waiting for the canary to run";
   if (updateStatus?.message === message) return service;
   const startedAt = updateStatus?.startedAt ?? deadlines.now;

@@ -1,6 +1,8 @@
 /** The users of the routes with `weft.http.auth`. Pure. */
+
 import { onceForEach } from "../../../base/data/memo.ts";
 import { textOfFile } from "../../../base/disk/user-files.ts";
+import { command } from "../../../base/text/shell-command.ts";
 import type { PayloadSpec, Secret, Service, ServiceSpec } from "../../../shared/cluster/objects.ts";
 import {
   readHtpasswd,
@@ -47,7 +49,7 @@ export const usersInSecret = onceForEach((spec: PayloadSpec): readonly User[] | 
 });
 
 export function htpasswdFix(secret: string): string {
-  return `Each line of its file must be an output of 'htpasswd -nB USER'. Then run 'weft secret set ${secret} FILE'.`;
+  return `Each line of its file must be an output of 'htpasswd -nB USER'. Then run ${command("weft", "secret", "set", secret, "FILE")}.`;
 }
 
 export function servicesProtectedBy(snapshot: Snapshot, secretID: string): readonly Service[] {

@@ -3,8 +3,10 @@
  * an accept rule in Weft's table does not override that. The zone is changed in the running and in the permanent
  * configuration, so that a reload leaves no gap.
  */
+
 import { readFile } from "node:fs/promises";
 import { SystemError } from "../../../base/errors.ts";
+import { commandLine } from "../../../base/text/shell-command.ts";
 import type { Nft } from "../../../kernel/nft/nft.ts";
 import type { RunTool } from "../../../kernel/system/run.ts";
 import { LINK, TASK_LINK_PREFIX } from "../../../shared/mesh/kernel-names.ts";
@@ -75,5 +77,5 @@ async function firewallCmd(run: RunTool, args: readonly string[]): Promise<strin
   const { status, stdout, stderr } = await run("firewall-cmd", args);
   if (status === 0) return stdout;
   const output = `${stdout}${stderr}`.trim();
-  throw new SystemError(`firewall-cmd ${args.join(" ")} failed: ${output}`);
+  throw new SystemError(`${commandLine("firewall-cmd", ...args)} failed: ${output}`);
 }

@@ -15,6 +15,7 @@ import {
 } from "../../../base/errors.ts";
 import { isOfIPv6 } from "../../../base/net/ip-address.ts";
 import { Serial } from "../../../base/serial.ts";
+import { commandLine } from "../../../base/text/shell-command.ts";
 import { NETWORK_ID_LABEL, NETWORK_LABEL } from "../../../shared/cluster/engine-labels.ts";
 import { MTU_OPTION } from "../../../shared/cluster/networks/network-constants.ts";
 import type { LocalNetwork } from "../../../shared/cluster/objects.ts";
@@ -230,7 +231,7 @@ function onlyIPv4<Network extends Pick<PlaceholderNetwork, "subnets">>(network: 
 function stillUsed({ id, name, containers }: EngineNetwork, cause: unknown): UnavailableError {
   const [container = "NAME"] = containers;
   return new UnavailableError(
-    `container ${container} still uses an earlier network ${name}. Unless it is stopping, run on this node: docker network disconnect ${id.slice(0, 12)} ${container}`,
+    `container ${container} still uses an earlier network ${name}. Unless it is stopping, run on this node: ${commandLine("docker", "network", "disconnect", id.slice(0, 12), container)}`,
     { cause },
   );
 }

@@ -1,4 +1,5 @@
 /** The words for a host's problems, in `weft doctor` and `weft why`. */
+import { command } from "../../../base/text/shell-command.ts";
 import type { HostProblem } from "../objects/host-problem.ts";
 
 export interface HostProblemTexts {
@@ -28,7 +29,7 @@ export function textsOf(found: HostProblem): HostProblemTexts {
       return {
         isFailing: true,
         problem: `conntrack is near its limit of ${found.max} connections: the kernel drops new ones when it is full`,
-        fix: `run 'sysctl -w net.netfilter.nf_conntrack_max=${found.max * 4}'. Set the same in /etc/sysctl.d`,
+        fix: `run ${command("sysctl", "-w", `net.netfilter.nf_conntrack_max=${found.max * 4}`)}. Set the same in /etc/sysctl.d`,
       };
     case "forwarding":
       return {

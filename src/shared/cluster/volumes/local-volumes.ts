@@ -1,5 +1,7 @@
 /** The named volumes that exist separately on each node, and the tasks that follow them (docs/guides/volumes.md). */
+
 import { onceForEach } from "../../../base/data/memo.ts";
+import { commandLine } from "../../../base/text/shell-command.ts";
 import { LABELS } from "../labels/label-table.ts";
 import type { Labels, Mount, Node, Task } from "../objects.ts";
 import { isShared } from "../tasks/failover.ts";
@@ -85,7 +87,7 @@ export function recordedVolumesOf(task: Task, node: TemplateNode): readonly stri
 
 /** Containers of ended tasks keep a volume from being removed. The command fails while one runs. */
 export function removalCommandOf(volume: string): string {
-  return `docker ps -aqf volume=${volume} | xargs -r docker rm && docker volume rm ${volume}`;
+  return `${commandLine("docker", "ps", "-aqf", `volume=${volume}`)} | xargs -r docker rm && ${commandLine("docker", "volume", "rm", volume)}`;
 }
 
 /** Whether the node has the volume. Undefined if it does not report its volumes, as with 0.3.0. */
