@@ -36,7 +36,7 @@ export const IMAGE_NAMES = [
 ] as const;
 export type ImageName = (typeof IMAGE_NAMES)[number];
 
-interface Recipe {
+export interface Recipe {
   /** The programs to copy from this machine, and the Debian package of each. Their libraries are copied too. */
   readonly programs: Readonly<Record<string, string>>;
   readonly files: Readonly<Record<string, string>>;
@@ -85,7 +85,7 @@ exec /usr/sbin/dnsmasq --keep-in-foreground --user=root --group=root --pid-file=
 `;
 
 /** Debian has a directory for each major version. */
-const POSTGRES_VERSION = existsSync("/usr/lib/postgresql")
+export const POSTGRES_VERSION = existsSync("/usr/lib/postgresql")
   ? Math.max(...readdirSync("/usr/lib/postgresql").map(Number))
   : 0;
 export const POSTGRES = `/usr/lib/postgresql/${POSTGRES_VERSION}`;
@@ -204,10 +204,14 @@ const LINKS_KEPT = { recursive: true, verbatimSymlinks: true };
 const CACHE_DIR = join(REPOSITORY, ".weft-lab", "images");
 
 /** The path of the archive of `NAME:latest`. Builds it if the cache lacks it. */
-export async function imageArchive(name: ImageName): Promise<string> {
-  const missing = missingProgram(name);
+export function imageArchive(name: ImageName): Promise<string> {
+  return archiveOf(name, RECIPES[name]);
+}
+
+/** Like `imageArchive`, for a test's own recipe. */
+export async function archiveOf(name: string, recipe: Recipe): Promise<string> {
+  const missing = missingIn(recipe);
   if (missing !== undefined) throw new UnavailableError(missing);
-  const recipe = RECIPES[name];
   const archive = join(CACHE_DIR, `${name}-${fingerprint(recipe)}.tar`);
   if (!existsSync(archive)) await traced(`build image ${name}`, () => build(name, recipe, archive));
   return archive;
@@ -215,8 +219,11 @@ export async function imageArchive(name: ImageName): Promise<string> {
 
 /** Names a program that the image needs and this machine lacks. */
 export function missingProgram(name: ImageName): string | undefined {
-  const [program, pkg] =
-    Object.entries(RECIPES[name].programs).find(([path]) => !existsSync(path)) ?? [];
+  return missingIn(RECIPES[name]);
+}
+
+function missingIn({ programs }: Recipe): string | undefined {
+  const [program, pkg] = Object.entries(programs).find(([path]) => !existsSync(path)) ?? [];
   return program && `${program} is not installed; it is in Debian's package ${pkg}`;
 }
 
@@ -232,7 +239,7 @@ export function parseAnswer(body: string): Answer {
   return { task: field("task"), client: field("client"), server: field("server") };
 }
 
-async function build(name: ImageName, recipe: Recipe, archive: string): Promise<void> {
+async function build(name: string, recipe: Recipe, archive: string): Promise<void> {
   mkdirSync(CACHE_DIR, { recursive: true });
   const work = mkdtempSync(join(CACHE_DIR, `.${name}-`));
   try {
