@@ -6,6 +6,7 @@
 #   setup.sh release  the same, and those of the release check
 #   setup.sh machines the same, and the emulator
 #   setup.sh soak     the same, and those of the soak
+#   setup.sh programs the same, and the programs of test/programs
 #   setup.sh search   the same, and those of all searches
 #   setup.sh bench    the same, and the benchmark's programs
 #   setup.sh deps     npm packages only (needs no root)
@@ -45,6 +46,8 @@ slow="sshd:openssh-server ssh:openssh-client ansible-playbook:ansible prometheus
   keepalived:keepalived chromium:chromium promtool:promtool|prometheus h2load:nghttp2-client serf:serf npm:npm
   pg_ctlcluster:postgresql restic:restic setfattr:attr setfacl:acl setcap:libcap2-bin lego:lego knotd:knot"
 soak="pg_ctlcluster:postgresql restic:restic"
+programs="pg_ctlcluster:postgresql etcdctl:etcd-client redis-server:redis-server mosquitto:mosquitto
+  mosquitto_pub:mosquitto-clients memcached:memcached beanstalkd:beanstalkd"
 machines="qemu-system-x86_64:qemu-system-x86 mmdebstrap:mmdebstrap mkfs.ext4:e2fsprogs ssh:openssh-client faketime:faketime"
 kernels="qemu-system-x86_64:qemu-system-x86 mmdebstrap:mmdebstrap modprobe:kmod cpio:cpio xz:xz-utils"
 release="slirp4netns:slirp4netns original-awk:original-awk rpmbuild:rpm $soak $machines $kernels"
@@ -59,10 +62,11 @@ main() {
     release) need_lab; install_packages "$required $test $slow $release"; install_docker_cli; install_tools ;;
     machines) need_lab; install_packages "$required $machines $(npm_package)" ;;
     soak) need_lab; install_packages "$required $soak $(npm_package)"; install_docker_cli; install_proxies ;;
-    search) need_lab; install_packages "$required $test $slow $soak $kernels"; install_docker_cli; install_proxies ;;
+    programs) need_lab; install_packages "$required $programs $(npm_package)"; install_docker_cli ;;
+    search) need_lab; install_packages "$required $test $slow $soak $programs $kernels"; install_docker_cli; install_proxies ;;
     bench) need_lab; install_packages "$required $bench $(npm_package)"; install_proxies ;;
     deps) install_modules; link_node; return ;;
-    *) fail "unknown argument $1; it takes none, 'test', 'slow', 'release', 'machines', 'soak', 'search', 'bench' or 'deps'" ;;
+    *) fail "unknown argument $1; it takes none, 'test', 'slow', 'release', 'machines', 'soak', 'programs', 'search', 'bench' or 'deps'" ;;
   esac
   case "${1:-}" in test | slow | release | soak | search) install_new_engine ;; esac
   install_etcd

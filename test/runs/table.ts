@@ -140,6 +140,16 @@ export const SEARCHES: readonly Search[] = [
     fault: /^ +FAULT .*/m,
   },
   {
+    name: "programs",
+    ...WITH_HOSTS,
+    cores: 2,
+    share: 1,
+    minutes: { min: 25, max: 40 },
+    cases: () => [[]],
+    usage: [],
+    argv: (words) => [...NODE, "test/programs/main.ts", ...words],
+  },
+  {
     name: "wear",
     ...WITH_HOSTS,
     cores: 2,
