@@ -2,20 +2,13 @@
  * A cluster of two hosts with real Docker Engines on the kernel that run.sh has booted. It runs what needs modules that
  * a development machine may lack: WireGuard, SCTP, ipvlan. An emulator is slow, so all tests share the cluster.
  */
-import { existsSync } from "node:fs";
-import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
-import { REPOSITORY } from "../../src/lab/directories.ts";
-import type { Host } from "../../src/lab/host.ts";
 import { Lab } from "../../src/lab/lab.ts";
 import { labUnavailable } from "../../src/lab/requirements.ts";
-import { underUnit } from "../../src/lab/under-unit.ts";
-import { until } from "../../src/lab/until.ts";
-import { KEEPER_SOCKET } from "../../src/node/keeper/protocol.ts";
 import { Swarm } from "../support/swarm.ts";
 import { encryptedIngress, encryptedNetwork } from "./encrypted-networks.ts";
 import { networksOfTheHosts } from "./host-networks.ts";
-import { diagnosed, HEALTHY } from "./members.ts";
+import { diagnosed, HEALTHY, startKeeper } from "./members.ts";
 import { hideModules, missingModules, showModules } from "./missing-modules.ts";
 import { publishedSCTP } from "./sctp-services.ts";
 
@@ -58,11 +51,3 @@ describe("a cluster on this kernel", { skip }, () => {
 
   test("published ports work with an encrypted ingress network", () => encryptedIngress(swarm));
 });
-
-/** Starts the keeper as its systemd unit does. A daemon gives a keeper of its own only 20 s to start. */
-async function startKeeper(host: Host): Promise<void> {
-  const keeper = [join(REPOSITORY, "bin/weft"), "keeper"];
-  await host.spawn(await underUnit(host, "weft-keeper.service", keeper), { name: "keeper" });
-  const socket = host.path(KEEPER_SOCKET);
-  await until(() => existsSync(socket), { what: `the keeper of ${host.name} to start` });
-}

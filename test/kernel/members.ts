@@ -1,9 +1,13 @@
 /** Helpers for the parts of cluster.test.ts. */
 import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { REPOSITORY } from "../../src/lab/directories.ts";
 import type { Host } from "../../src/lab/host.ts";
 import type { Place } from "../../src/lab/place.ts";
+import { underUnit } from "../../src/lab/under-unit.ts";
 import { until } from "../../src/lab/until.ts";
+import { KEEPER_SOCKET } from "../../src/node/keeper/protocol.ts";
 import { type RunningTask, type Swarm, weft } from "../support/swarm.ts";
 
 export const PYTHON = "/usr/bin/python3";
@@ -70,4 +74,12 @@ export async function diagnosed(host: Host, ...findings: readonly RegExp[]): Pro
     return true;
   };
   await until(look, { what: `weft doctor on ${host.name} to say ${findings.join(" and ")}` });
+}
+
+/** Starts the keeper as its systemd unit does. A daemon gives a keeper of its own only 20 s to start. */
+export async function startKeeper(host: Host): Promise<void> {
+  const keeper = [join(REPOSITORY, "bin/weft"), "keeper"];
+  await host.spawn(await underUnit(host, "weft-keeper.service", keeper), { name: "keeper" });
+  const socket = host.path(KEEPER_SOCKET);
+  await until(() => existsSync(socket), { what: `the keeper of ${host.name} to start` });
 }

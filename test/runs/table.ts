@@ -74,6 +74,7 @@ export const KERNEL_FILES = ["netns", "netns/slow", "netns/extended", "kernel"]
 const KERNEL_FILES_OF_RELEASE = [
   // It needs a kernel that has not loaded WireGuard and SCTP yet.
   "test/kernel/cluster.test.ts",
+  "test/kernel/encrypted-cluster.test.ts",
   "test/netns/datapath-connections.test.ts",
   "test/netns/offload-packets.test.ts",
   "test/netns/extended/encryption.test.ts",
