@@ -86,7 +86,11 @@ describe("the Docker Engine", { skip }, () => {
     assert.equal(Config["StopSignal"], "SIGINT");
     assert.equal(Config["StopTimeout"], 2);
     assert.ok((Config["Env"] as string[]).includes("COLOUR=blue"));
-    assert.deepEqual(Config["Labels"], { colour: "blue", "weft.task.id": "mapped" });
+    assert.deepEqual(Config["Labels"], {
+      colour: "blue",
+      "weft.task.id": "mapped",
+      "com.docker.swarm.task.name": base("mapped").name,
+    });
     assert.deepEqual(Config["Healthcheck"], {
       Test: ["CMD", "true"],
       Interval: SECOND,
@@ -121,7 +125,9 @@ describe("the Docker Engine", { skip }, () => {
       ["update", "--cpu-shares=512", containerID],
     ]) {
       await lab.host(1).engineOk(command);
-      const listed = (await engine.list()).find(({ taskID }) => taskID === "paused");
+      const listed = (await engine.list(new Set([containerID]))).find(
+        ({ taskID }) => taskID === "paused",
+      );
       assert.deepEqual(listed, before, command[0]);
     }
     await engine.remove(containerID);

@@ -114,11 +114,11 @@ async function noContainerInNetworks(engine: EngineClient): Promise<void> {
   const scope = JSON.stringify({ scope: ["swarm"] });
   const listed = await engine.call("GET", "/networks", { query: { filters: scope } });
   const overlays = new Set(decodeNetworks(listed).map(({ Id }) => Id));
-  const containers = decodeContainerRows(await engine.call("GET", "/containers/json"));
-  const attached = containers.filter(({ Labels, NetworkSettings }) => {
+  const query = { filters: JSON.stringify({ "is-task": ["false"] }) };
+  const containers = decodeContainerRows(await engine.call("GET", "/containers/json", { query }));
+  const attached = containers.filter(({ NetworkSettings }) => {
     const networks = Object.values(NetworkSettings.Networks);
-    const isTask = "com.docker.swarm.task.id" in Labels;
-    return !isTask && networks.some(({ NetworkID }) => overlays.has(NetworkID));
+    return networks.some(({ NetworkID }) => overlays.has(NetworkID));
   });
   if (attached.length === 0) return;
   const names = attached.map(({ Names }) => Names[0]?.replace("/", ""));
@@ -202,7 +202,7 @@ async function drained(
     ? ""
     : `. On a manager of the old Swarm: ${commandLine("docker", "node", "update", "--availability", "drain", Name)}`;
   const until = clock.monotonic() + DRAIN_MS_MAX;
-  const query = { filters: JSON.stringify({ label: ["com.docker.swarm.task.id"] }) };
+  const query = { filters: JSON.stringify({ "is-task": ["true"] }) };
   let shown = -1;
   for (;;) {
     signal.throwIfAborted();

@@ -9,6 +9,7 @@ import type { Logger } from "../../base/logger.ts";
 import { DISCOVERY_SOCKET, engineSocketOf } from "../../base/net/engine-socket.ts";
 import { nftIn } from "../../kernel/nft/open-nft.ts";
 import { LEGO_DIRECTORY } from "../../manager/acme/lego.ts";
+import { readRecordedContainers } from "../../node/agent/tasks/recorded-containers.ts";
 import { SECRETS_DIRECTORY } from "../../node/agent/tasks/task-files.ts";
 import { openDatapath } from "../../node/datapath/index.ts";
 import { DockerEngine } from "../../node/engine/docker/docker-engine.ts";
@@ -112,7 +113,8 @@ async function removeFromEngine(options: ResetOptions): Promise<void> {
     );
   }
   const engine = new DockerEngine({ clock: systemClock }, { socketPath: engineSocket });
-  const [containers, networks] = await Promise.all([engine.list(), engine.networks()]);
+  const recorded = await readRecordedContainers(dataDir);
+  const [containers, networks] = await Promise.all([engine.list(recorded), engine.networks()]);
   if (containers.length + networks.length === 0) return;
   await ensureKeeper({ dataDir, version: keeperVersion(), executable, log });
   await Promise.all(containers.map(({ containerID }) => engine.stop(containerID)));

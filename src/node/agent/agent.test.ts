@@ -128,7 +128,7 @@ describe("a task on its node", () => {
     const { config, state } = node.engine.containerOf("t1") ?? assert.fail();
     assert.equal(config.name, "web.1.t1");
     assert.deepEqual(config.networks, [{ name: "ingress", addresses: ["10.0.0.1"], isMesh: true }]);
-    assert.equal(config.labels["com.docker.swarm.task.name"], "web.1.t1");
+    assert.equal(config.labels["com.docker.swarm.task.id"], "t1");
     assert.deepEqual(node.reporter.statuses.at(-1)?.status.containerStatus, {
       containerID: state.containerID,
       pid: 4_242,

@@ -137,6 +137,7 @@ export interface ContainerState {
   readonly oomKilled?: boolean;
 }
 
+/** An event of a container with a task's label, which may be a user's copy of the task's container. */
 export interface ContainerEvent {
   readonly taskID: string;
   readonly containerID: string;
@@ -243,8 +244,8 @@ export interface Engine {
   /** Removes the container by force, with its anonymous volumes. Succeeds also if it is gone. */
   remove(containerID: string): Promise<void>;
   inspect(containerID: string): Promise<ContainerState | undefined>;
-  /** All containers of tasks, running or not. */
-  list(): Promise<readonly ContainerState[]>;
+  /** All containers that Weft has created, running or not. A renamed one is listed only if its ID is `recorded`. */
+  list(recorded?: ReadonlySet<string>): Promise<readonly ContainerState[]>;
   /** Whether containers of tasks came, went, or have another state than in the last list. Costs the Engine little. */
   hasOtherContainers(): Promise<boolean>;
   /** Events of the Engine and of tasks' containers until the signal. Throws UnavailableError when the Engine goes away. */

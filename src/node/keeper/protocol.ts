@@ -74,6 +74,8 @@ export interface KeeperEndpoint {
 /** A signal that the Engine has sent to a task's container. */
 export interface TaskSignal {
   readonly taskID: string;
+  /** A user's copy of the container has the same task's label. Absent in records of keepers up to 0.6.0. */
+  readonly containerID?: string;
   /** As "15". */
   readonly signal: string;
   /** The same Engine has accepted a client since then, so its own stop was not the cause. */

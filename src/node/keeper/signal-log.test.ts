@@ -90,3 +90,14 @@ test("a signal is a user's command while the Engine that has sent it accepts cli
   await until(() => log.follow(socket).then(() => readers.length === 2), { what: "a new reader" });
   assert.deepEqual(await log.follow(socket), [old, db], "another Engine runs");
 });
+
+test("the signals and the removal of a user's copy do not count for the task's container", async (t) => {
+  const Attributes = { "weft.task.id": "web", signal: "15" };
+  const event = (Action: string, ID: string) =>
+    `${JSON.stringify({ Action, Actor: { ID, Attributes } })}\n`;
+  const history = event("kill", "copy") + event("kill", "own") + event("destroy", "copy");
+  const { socket, startKeeper } = await host(t, history);
+  assert.deepEqual(await startKeeper().follow(socket), [
+    { taskID: "web", containerID: "own", signal: "15" },
+  ]);
+});

@@ -32,10 +32,13 @@ import type { TaskSignal } from "./protocol.ts";
 const FORMAT: FileFormat = { current: 1, since: "0.4.0", migrations: [] };
 
 const signalList = object({
-  signals: list(object({ taskID: text, signal: text, isCommand: optionalFlag })),
+  signals: list(
+    object({ taskID: text, containerID: optionalText, signal: text, isCommand: optionalFlag }),
+  ),
 });
 const engineEvent = object({
   Actor: objectOrEmpty({
+    ID: optionalText,
     Attributes: objectOrEmpty({ [TASK_LABEL]: optionalText, signal: optionalText }),
   }),
 });
@@ -139,13 +142,16 @@ export class SignalLog {
   }
 
   #note(event: Json, readSince: number): void {
-    const { [TASK_LABEL]: taskID, signal } = decode(engineEvent, event).Actor.Attributes;
-    const own = this.#signals.filter((each) => each.taskID === taskID);
+    const { ID: containerID, Attributes } = decode(engineEvent, event).Actor;
+    const { [TASK_LABEL]: taskID, signal } = Attributes;
+    const own = this.#signals.filter(
+      (each) => each.taskID === taskID && (each.containerID ?? containerID) === containerID,
+    );
     if (event["Action"] === "destroy") {
-      if (own.length > 0) this.#set(this.#signals.filter((each) => each.taskID !== taskID));
+      if (own.length > 0) this.#set(this.#signals.filter((each) => !own.includes(each)));
     } else if (taskID !== undefined && signal !== undefined) {
       const known = own.find((each) => each.signal === signal);
-      const noted = known ?? { taskID, signal };
+      const noted = known ?? { taskID, signal, ...defined({ containerID }) };
       if (known === undefined) this.#set([...this.#signals, noted].slice(-SIGNALS_MAX));
       if (Number(event["timeNano"]) / 1e6 >= readSince) this.#recent.add(noted);
     }

@@ -1,10 +1,14 @@
 /** Containers as the Engine lists and describes them, with the IDs of the cluster's networks and the ports of tasks. */
 
 import { isRecord, type Json, recordOf } from "../../../base/data/decode.ts";
-import { TASK_LABEL } from "../../../shared/cluster/engine-labels.ts";
+import { hasTaskName, TASK_LABEL } from "../../../shared/cluster/engine-labels.ts";
 import { hidesIngress } from "../../../shared/cluster/networks/network-properties.ts";
 import type { PortConfig } from "../../../shared/cluster/objects.ts";
-import { decodeContainer, decodeContainerRows } from "../../../shared/docker/engine-objects.ts";
+import {
+  type ContainerRow,
+  decodeContainer,
+  decodeContainerRows,
+} from "../../../shared/docker/engine-objects.ts";
 import { jsonOf } from "../engine/engine-proxy.ts";
 import { type Answer, type ApiCall, passOn } from "../request/call.ts";
 import { Filters, readFilters } from "../request/filters.ts";
@@ -20,11 +24,13 @@ export async function listContainers(call: ApiCall): Promise<Answer> {
   return await rewritten(call, url, async (all) => {
     if (!Array.isArray(all)) return all;
     const rows = decodeContainerRows(all);
-    const wanted = tasks === false ? rows.filter(({ Labels }) => !(TASK_LABEL in Labels)) : rows;
+    const wanted = rows.filter(
+      (row) => tasks === undefined || tasks === (taskOf(call, row) !== undefined),
+    );
     const placeholders = await PlaceholderMapping.of(call, wanted);
     const shown = await Promise.all(
       wanted.map(async (row) => {
-        const taskID = row.Labels[TASK_LABEL];
+        const taskID = taskOf(call, row);
         const listed = placeholders.container(row);
         if (taskID === undefined) return listed;
         const isExposed = row.State === "running" && ingress in row.NetworkSettings.Networks;
@@ -42,7 +48,18 @@ export async function listContainers(call: ApiCall): Promise<Answer> {
   });
 }
 
-/** The value of the filter `is-task`. The Engine knows only its own swarm's tasks; Weft's are containers with a label. */
+/** The ID of the task for which this node has created the container. */
+function taskOf(
+  { context }: ApiCall,
+  { Id, Names, Labels }: Pick<ContainerRow, "Id" | "Names" | "Labels">,
+): string | undefined {
+  const taskID = Labels[TASK_LABEL];
+  if (taskID === undefined || hasTaskName(Names, Labels)) return taskID;
+  const local = context.backend.member()?.agent.facts.now.tasks.get(taskID);
+  return local?.task.status.containerStatus?.containerID === Id ? taskID : undefined;
+}
+
+/** The value of the filter `is-task`. The Engine knows only its own swarm's tasks. */
 function tasksWanted(query: URLSearchParams): boolean | undefined {
   try {
     const [value = "", ...more] = readFilters(query).get("is-task") ?? [];
@@ -67,7 +84,8 @@ export async function inspectContainer(call: ApiCall): Promise<Answer> {
   return await rewritten(call, call.url, async (value) => {
     if (!isRecord(value)) return value;
     const container = decodeContainer(value);
-    const taskID = container.Config.Labels[TASK_LABEL];
+    const { Id = "", Name, Config } = container;
+    const taskID = taskOf(call, { Id, Names: [Name], Labels: Config.Labels });
     const placeholders = await PlaceholderMapping.of(call, [container]);
     const described = placeholders.container(container);
     if (taskID === undefined) return described;

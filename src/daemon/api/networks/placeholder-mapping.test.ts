@@ -137,15 +137,18 @@ describe("a container on the cluster's networks", () => {
   });
 });
 
+const Labels = { "weft.task.id": "t1", "com.docker.swarm.task.name": "web.1.t1" };
+const Name = "/web.1.t1";
+
 describe("a task's container", () => {
-  it("is distinguished from users' own containers by its label", async () => {
-    const task = { Id: "t1", Labels: { "weft.task.id": "t1" }, NetworkSettings: { Networks: {} } };
-    const own = { Id: "c1", Labels: {}, NetworkSettings: { Networks: {} } };
+  it("is distinguished from users' own containers by its label and its name", async () => {
+    const task = { Id: "t1", Names: [Name], Labels, NetworkSettings: { Networks: {} } };
+    const own = { Id: "c1", Names: ["/rescue"], Labels, NetworkSettings: { Networks: {} } };
     const path = (filters: Json) => filtered("/containers/json?", filters);
     const listed = async (filters: Json) => (await ask(api.host, path(filters))).json;
-    api.engine.answers.set(`GET ${path({ label: ["a", "weft.task.id"] })}`, [200, `["tasks"]`]);
-    assert.deepEqual(await listed({ "is-task": ["true"], label: ["a"] }), ["tasks"]);
     const all = JSON.stringify([task, own]);
+    api.engine.answers.set(`GET ${path({ label: ["a", "weft.task.id"] })}`, [200, all]);
+    assert.deepEqual(await listed({ "is-task": ["true"], label: ["a"] }), [task]);
     api.engine.answers.set(`GET ${path({ "is-task": { false: true } })}`, [200, all]);
     assert.deepEqual(await listed({ "is-task": { false: true } }), [own]);
     const refused = '{"message":"invalid filter \'is-task=x\'"}';
@@ -154,10 +157,9 @@ describe("a task's container", () => {
   });
 
   it("is shown with its host-mode ports, which the Engine does not know", async () => {
-    const Labels = { "weft.task.id": "t1" };
     const settings = { Networks: {}, Ports: {} };
-    const row = { Id: "c1", Labels, Ports: [], NetworkSettings: { Networks: {} } };
-    const described = { Id: "c1", Config: { Labels }, NetworkSettings: settings };
+    const row = { Id: "c1", Names: [Name], Labels, Ports: [], NetworkSettings: { Networks: {} } };
+    const described = { Id: "c1", Name, Config: { Labels }, NetworkSettings: settings };
     api.engine.answers.set("GET /containers/json", [200, JSON.stringify([row])]);
     api.engine.answers.set("GET /containers/c1/json", [200, JSON.stringify(described)]);
     const shown = async () => [
@@ -182,12 +184,23 @@ describe("a task's container", () => {
 });
 
 describe("a task's container in the ingress network", () => {
-  const Labels = { "weft.task.id": "t1" };
   const ingress = { NetworkID: "10ca1-ingress" };
   const shown = async (Networks: Json) => {
-    const row = { Id: "c1", ImageID: "sha256:1", Labels, State: "running", Ports: [] };
+    const row = {
+      Id: "c1",
+      Names: [Name],
+      ImageID: "sha256:1",
+      Labels,
+      State: "running",
+      Ports: [],
+    };
     const ExposedPorts = { "80/tcp": {}, "443/tcp": {} };
-    const described = { Id: "c1", Config: { Labels, ExposedPorts }, State: { Running: true } };
+    const described = {
+      Id: "c1",
+      Name,
+      Config: { Labels, ExposedPorts },
+      State: { Running: true },
+    };
     const listed = JSON.stringify([{ ...row, NetworkSettings: { Networks } }]);
     api.engine.answers.set("GET /containers/json", [200, listed]);
     const inspected = JSON.stringify({ ...described, NetworkSettings: { Networks, Ports: {} } });

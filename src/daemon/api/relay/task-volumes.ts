@@ -1,5 +1,6 @@
 /** `/containers/TASK/volumes`: what only its node's Engine knows of a task's volumes. `weft volume move` asks for it. */
 import { SystemError } from "../../../base/errors.ts";
+import { hasTaskName } from "../../../shared/cluster/engine-labels.ts";
 import { decoder, labels, list, object, text, texts } from "../../../shared/docker/fields.ts";
 import { type EngineProxy, jsonOf } from "../engine/engine-proxy.ts";
 
@@ -32,9 +33,9 @@ export async function taskVolumes(
     const { Driver, Options } = decodeVolume(await read(`/volumes/${encodeURIComponent(Name)}`));
     const Users = containers
       .filter((other) => other !== own && other.Mounts.some((mount) => mount.Name === Name))
-      .map(({ Names: [name = ""], Labels }) => ({
-        Name: name.slice(1),
-        IsTask: "com.docker.swarm.task.id" in Labels,
+      .map(({ Names, Labels }) => ({
+        Name: Names[0]?.slice(1) ?? "",
+        IsTask: hasTaskName(Names, Labels),
       }));
     return { Name, IsPlain: Driver === "local" && Object.keys(Options).length === 0, Users };
   };

@@ -48,7 +48,6 @@ describe("a task's container", () => {
       "com.docker.swarm.service.name": "web",
       "com.docker.swarm.task": "",
       "com.docker.swarm.task.id": "t1",
-      "com.docker.swarm.task.name": "web.1.t1",
     });
   });
 

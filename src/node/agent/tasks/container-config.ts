@@ -159,7 +159,6 @@ function labelsOf(task: Task): Labels {
     "com.docker.swarm.service.name": task.serviceAnnotations.name,
     "com.docker.swarm.task": "",
     "com.docker.swarm.task.id": task.id,
-    "com.docker.swarm.task.name": taskName(task),
   };
 }
 

@@ -39,7 +39,10 @@ export class Interruptions {
   causeOf({ taskID, containerID, exitCode, stopSignal }: ContainerState): StopCause | undefined {
     if (exitCode === LOST_EXIT_CODE && this.#endedBefore?.has(containerID) === true)
       return "interruption";
-    const stop = this.#signals.get(taskID)?.find(({ signal }) => isStopSignal(signal, stopSignal));
+    const stop = this.#signals
+      .get(taskID)
+      ?.filter((sent) => (sent.containerID ?? containerID) === containerID)
+      .find(({ signal }) => isStopSignal(signal, stopSignal));
     return stop && (stop.isCommand ? "command" : "interruption");
   }
 }

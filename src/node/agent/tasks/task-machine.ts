@@ -153,6 +153,9 @@ export class TaskMachine {
     this.#status = newerStatus(status, statuses[id]);
     this.#pid = this.#status.containerStatus?.pid;
     this.#containerID = container?.containerID;
+    // The list lacks a renamed container if only managers have recorded its ID.
+    if (this.#status.state === "running")
+      this.#containerID ??= this.#status.containerStatus?.containerID;
     this.#ranBefore = container?.phase === "running";
     // After a boot, the session's first report has to include the task's end.
     if (

@@ -15,6 +15,7 @@ import { Backoff } from "../backoff.ts";
 import type { FactsOf } from "../facts.ts";
 import { EngineStop } from "./engine-stop.ts";
 import { Interruptions, type InterruptionsComponents } from "./interruptions.ts";
+import { recordedContainers } from "./recorded-containers.ts";
 import { TaskMachine, type TaskMachineComponents } from "./task-machine.ts";
 import { newerStatus, usesPorts } from "./task-status.ts";
 
@@ -170,7 +171,8 @@ export class Worker implements Startable {
   }
 
   async #list(): Promise<readonly ContainerState[]> {
-    this.#listing ??= this.#components.engine.list().finally(() => {
+    const { engine, facts } = this.#components;
+    this.#listing ??= engine.list(recordedContainers(facts.now)).finally(() => {
       this.#listing = undefined;
     });
     const listing = this.#listing;
@@ -234,11 +236,12 @@ export class Worker implements Startable {
     // Parts that watch these fields ask the Engine again.
     if (event.kind === "reload") return facts.set("engineContact", { state: "answers" });
     if (event.kind === "volume") return facts.set("volumeEvents", facts.now.volumeEvents + 1);
-    const { taskID, kind, signal } = event;
+    const { taskID, containerID, kind, signal } = event;
     const machine = this.#machines.get(taskID);
-    if (kind === "signal") machine?.noteSignal(signal);
-    else if (kind === "oom") machine?.noteOutOfMemory();
-    else machine?.markDirty();
+    if (machine?.containerID !== containerID) return;
+    if (kind === "signal") machine.noteSignal(signal);
+    else if (kind === "oom") machine.noteOutOfMemory();
+    else machine.markDirty();
   }
 
   #setContainers(containers: readonly ContainerState[]): void {

@@ -17,7 +17,7 @@ const PLAIN: ContainerConfig = {
 it("a plain task asks for nothing that its spec does not have", () => {
   assert.deepEqual(createBody(PLAIN), {
     Image: "nginx:latest",
-    Labels: { colour: "blue", "weft.task.id": "abc" },
+    Labels: { colour: "blue", "weft.task.id": "abc", "com.docker.swarm.task.name": PLAIN.name },
     Env: [],
     StopTimeout: 10,
     HostConfig: {
@@ -47,7 +47,10 @@ it("a task on a Weft network has the address that the manager gave", () => {
 
 it("no user label hides the task of a container", () => {
   const body = createBody({ ...PLAIN, labels: { "weft.task.id": "other" } });
-  assert.deepEqual(body["Labels"], { "weft.task.id": "abc" });
+  assert.deepEqual(body["Labels"], {
+    "weft.task.id": "abc",
+    "com.docker.swarm.task.name": PLAIN.name,
+  });
 });
 
 it("options of mounts are spelled as Docker spells them, users' own keys are not touched", () => {

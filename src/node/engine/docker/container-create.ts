@@ -5,7 +5,7 @@ import { defined } from "../../../base/data/defined.ts";
 import { canonicalHostPath } from "../../../base/disk/host-path.ts";
 import { InvalidParameterError } from "../../../base/errors.ts";
 import { isOfIPv6 } from "../../../base/net/ip-address.ts";
-import { TASK_LABEL } from "../../../shared/cluster/engine-labels.ts";
+import { TASK_LABEL, TASK_NAME_LABEL } from "../../../shared/cluster/engine-labels.ts";
 import { IFNAME_OPTION, MESH_PREFIX } from "../../../shared/cluster/networks/endpoint-options.ts";
 import type { HealthConfig, Mount, Privileges } from "../../../shared/cluster/objects.ts";
 import { INTERFACE_OPTION } from "../../../shared/plugins/network-plugin.ts";
@@ -27,7 +27,7 @@ export function createBody(config: ContainerConfig, host: CreatingHost = {}): Js
   const first = config.networks?.[0];
   return defined({
     Image: config.image,
-    Labels: { ...config.labels, [TASK_LABEL]: config.taskID },
+    Labels: { ...config.labels, [TASK_LABEL]: config.taskID, [TASK_NAME_LABEL]: config.name },
     Entrypoint: config.entrypoint,
     Cmd: config.args,
     Env: config.env,

@@ -10,8 +10,33 @@ import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import { FakeEngineSocket } from "../testing/fake-engine-socket.ts";
 import { DockerEngine } from "./docker-engine.ts";
 
+const ofTask = (taskID: string) => ({
+  Names: [`/web.1.${taskID}`],
+  Labels: { "weft.task.id": taskID, "com.docker.swarm.task.name": `web.1.${taskID}` },
+});
+
+it("lists a container with a task's labels only by the task's name or a recorded ID", async () => {
+  const rows = [
+    { ...ofTask("t1"), Id: "own" },
+    { ...ofTask("t1"), Id: "copy", Names: ["/copy-of-web.1.t1"] },
+    { ...ofTask("t2"), Id: "renamed", Names: ["/mine"] },
+    { Id: "labelled", Names: ["/t3"], Labels: { "weft.task.id": "t3" } },
+  ];
+  await using socket = await FakeEngineSocket.serve(({ url = "" }, response) => {
+    const row = rows.find(({ Id }) => url.includes(`/${Id}/`));
+    response.end(JSON.stringify(row ? { Id: row.Id, Config: { Labels: row.Labels } } : rows));
+  });
+  const engine = new DockerEngine({ clock: new FakeClock() }, { socketPath: socket.socketPath });
+  const listed = await engine.list(new Set(["renamed"]));
+  engine.close();
+  assert.deepEqual(
+    listed.map(({ containerID }) => containerID),
+    ["own", "renamed"],
+  );
+});
+
 it("lists a container that the Engine cannot inspect as its list has it: the others are well", async () => {
-  const row = (Id: string) => ({ Id, Labels: { "weft.task.id": `task-${Id}` }, State: "running" });
+  const row = (Id: string) => ({ Id, ...ofTask(`task-${Id}`), State: "running" });
   await using socket = await FakeEngineSocket.serve((request, response) => {
     const [, id] = /containers\/(\w+)\/json/.exec(request.url ?? "") ?? [];
     if (id === undefined) return response.end(JSON.stringify([row("good"), row("damaged")]));
@@ -57,7 +82,7 @@ it("waits once for all containers that the Engine cannot inspect while they star
   const rows = Array.from({ length: 200 }, (_, index) => ({
     Id: `c${index}`,
     State: "created",
-    Labels: { "weft.task.id": `t${index}` },
+    ...ofTask(`t${index}`),
   }));
   const looks = Promise.withResolvers<void>();
   await using socket = await FakeEngineSocket.serve((request, response) => {

@@ -1,4 +1,4 @@
-/** The local Docker Engine, which runs the tasks. It touches only containers and networks with Weft's labels. */
+/** The local Docker Engine, which runs the tasks. It touches only containers and networks that Weft has created. */
 
 import type { Clock } from "../../../base/clock.ts";
 import type { DiskSpace } from "../../../base/disk/disk-space.ts";
@@ -15,7 +15,7 @@ import {
   isClusterSocket,
   movedSocketOf,
 } from "../../../base/net/engine-socket.ts";
-import { TASK_LABEL } from "../../../shared/cluster/engine-labels.ts";
+import { hasTaskName, TASK_LABEL } from "../../../shared/cluster/engine-labels.ts";
 import type { GenericResource, LocalNetwork } from "../../../shared/cluster/objects.ts";
 import { DEFAULT_STOP_GRACE_MS } from "../../../shared/cluster/services/service-defaults.ts";
 import type { ContainerNames } from "../../../shared/cluster/tasks/task-names.ts";
@@ -297,14 +297,17 @@ export class DockerEngine implements Engine {
   /**
    * Containers that cannot be inspected, as during a start or with a hanging volume, have the state from the Engine's list.
    */
-  async list(): Promise<readonly ContainerState[]> {
+  async list(recorded?: ReadonlySet<string>): Promise<readonly ContainerState[]> {
     const rows = await this.#rowsAndSweep();
     this.#listed = outlineOf(rows);
     const inspecting = new AbortController();
     const timer = this.#clock.timer("containers inspected", INSPECT_TIMEOUT_MS, () =>
       inspecting.abort(),
     );
-    const states = rows.map(async (row) => {
+    const own = rows.filter(
+      ({ Id, Names, Labels }) => hasTaskName(Names, Labels) || recorded?.has(Id) === true,
+    );
+    const states = own.map(async (row) => {
       try {
         return containerStateOf(await this.#inspect(row.Id, { signal: inspecting.signal }));
       } catch {

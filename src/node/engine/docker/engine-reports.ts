@@ -43,7 +43,9 @@ const CONTAINER_EVENTS: Readonly<Record<string, Meaning<ContainerEvent["kind"]>>
   pause: PAUSE,
   unpause: PAUSE,
   checkpoint: { ignored: "the program continues, or `die` reports its end" },
-  rename: { ignored: "tasks are known by a label, and attached containers are checked every 10 s" },
+  rename: {
+    ignored: "a task knows its container's ID, and attached containers are checked every 10 s",
+  },
   update: { ignored: "the user's limits apply until the task is replaced" },
   "extract-to-dir": { ignored: "the user's files stay until the task is replaced" },
   exec_create: COMMAND,
