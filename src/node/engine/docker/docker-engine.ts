@@ -362,7 +362,9 @@ export class DockerEngine implements Engine {
     }));
     const ordered = inOrder(networks, (name) => this.#networks.isInternal(name));
     const config = networks.length === 0 ? requested : { ...requested, networks: ordered };
-    const containerID = await this.#createOrAdopt((await this.#hosts?.mounted(config)) ?? config);
+    const containerID = await this.#createOrAdopt(
+      (await this.#hosts?.createEmpty(config)) ?? config,
+    );
     await this.#connect(containerID, config.networks?.slice(1) ?? []);
     await this.#writeHosts(containerID, config);
     this.#completed.add(containerID);

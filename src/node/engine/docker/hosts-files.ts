@@ -18,8 +18,8 @@ export class HostsFiles {
     this.#directory = directory;
   }
 
-  /** The config with a mount of an empty file, if the task needs one of its own. */
-  async mounted(config: ContainerConfig): Promise<ContainerConfig> {
+  /** Creates or empties the task's file if it needs one, and resolves with a config that mounts it. */
+  async createEmpty(config: ContainerConfig): Promise<ContainerConfig> {
     if (!needsHostsFile(config)) return config;
     const source = this.#pathOf(config.taskID);
     await replaceContent(source, "");
