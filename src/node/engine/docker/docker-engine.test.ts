@@ -353,3 +353,18 @@ it("notices a legacy plugin when the Engine has loaded it, and asks only until t
   await engine.describe();
   assert.deepEqual([await engine.hasOtherPlugins(), questions()], [false, 4]);
 });
+
+it("removes a container whose creation fails halfway", async () => {
+  await using socket = await FakeEngineSocket.serve(({ url = "" }, response) => {
+    if (url.endsWith("/connect")) response.statusCode = 500;
+    response.end(JSON.stringify({ Id: "c1", message: "no space left on device" }));
+  });
+  const engine = new DockerEngine({ clock: new FakeClock() }, { socketPath: socket.socketPath });
+  const config = { name: "db", taskID: "t1", image: "db", labels: {}, env: [], mounts: [] };
+  await assert.rejects(
+    engine.create({ ...config, stopGraceMs: 0, networks: APP_AND_MESH }),
+    /no space/,
+  );
+  engine.close();
+  assert.equal(socket.asked.at(-1)?.call, "DELETE /containers/c1");
+});

@@ -365,8 +365,14 @@ export class DockerEngine implements Engine {
     const containerID = await this.#createOrAdopt(
       (await this.#hosts?.createEmpty(config)) ?? config,
     );
-    await this.#connect(containerID, config.networks?.slice(1) ?? []);
-    await this.#writeHosts(containerID, config);
+    try {
+      await this.#connect(containerID, config.networks?.slice(1) ?? []);
+      await this.#writeHosts(containerID, config);
+    } catch (error) {
+      // A task with a container counts as prepared, and an update would stop the serving task for it.
+      await this.remove(containerID);
+      throw error;
+    }
     this.#completed.add(containerID);
     return containerID;
   }

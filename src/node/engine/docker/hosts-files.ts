@@ -22,6 +22,8 @@ export class HostsFiles {
   async createEmpty(config: ContainerConfig): Promise<ContainerConfig> {
     if (!needsHostsFile(config)) return config;
     const source = this.#pathOf(config.taskID);
+    // A full disk accepts an empty file. One byte makes it fail here, before each attempt creates a container.
+    await replaceContent(source, "\n");
     await replaceContent(source, "");
     const mount: ContainerMount = {
       type: "bind",
