@@ -46,6 +46,10 @@ const filesOf = () => {
     return [];
   }
 };
+const mountedTexts = () =>
+  node.engine
+    .containerOf("t1")
+    ?.config.mounts.map(({ source = "" }) => readFileSync(source, "utf8"));
 
 test("a task reads its secrets and configs where it asked for them, with their modes", async () => {
   node.secrets.set("s1", Buffer.from("hush"));
@@ -167,16 +171,37 @@ test("files outlive the daemon, and go with the task", async () => {
   assert.equal(node.reporter.statesOf("t1").at(-1), "running");
   assert.deepEqual(filesOf(), ["t1"]);
   await node.assign({ ...reading([secret("s1", "key")]), desiredState: "shutdown" });
+  assert.deepEqual(mountedTexts(), [""]);
+  await node.assign();
   assert.deepEqual(filesOf(), []);
 });
 
-test("a container that fails leaves no secret behind", async () => {
+test("a container that fails keeps empty files for docker cp, also after a reboot", async () => {
   node.secrets.set("s1", Buffer.from("hush"));
   await node.assign(reading([secret("s1", "key")]));
   node.engine.exit("t1", 1);
   await node.settle();
   assert.equal(node.reporter.statesOf("t1").at(-1), "failed");
-  assert.deepEqual(filesOf(), []);
+  assert.deepEqual(mountedTexts(), [""]);
+  rmSync(join(directory, "secrets"), { recursive: true });
+  await node.restart();
+  assert.deepEqual(mountedTexts(), [""]);
+});
+
+test("placeholders never pass for a task's secrets", async () => {
+  const files = new TaskFiles({
+    directory,
+    log: silentLogger,
+    ensureInMemory: async () => {},
+    engine: node.engine,
+  });
+  const task = reading([secret("s1", "key")]);
+  await files.leavePlaceholders(task);
+  assert.equal(await files.secretsOf(task), undefined);
+  files.setPayloads({ ...NO_PAYLOADS, secrets: new Map([["s1", Buffer.from("hush")]]) });
+  const platform = { os: "linux", architecture: "x86_64" };
+  await files.provide(task, { nodeID: "n1", hostname: "one", platform });
+  assert.deepEqual(await files.secretsOf(task), ["hush"]);
 });
 
 test("files of an earlier daemon are removed once managers have sent this node's tasks", async () => {

@@ -1,8 +1,8 @@
 /**
  * Secrets and configs as files for tasks. Each task has a directory in memory, mounted read-only into its container. The data
- * comes from managers and is stored nowhere else. The files outlive the daemon and are removed with the task.
+ * comes from managers and is stored nowhere else. The files outlive the daemon and lose their data when the task ends.
  */
-import { mkdir, open, readdir, readFile, rename, rm, stat } from "node:fs/promises";
+import { mkdir, open, readdir, readFile, rename, rm, stat, writeFile } from "node:fs/promises";
 import { join, posix } from "node:path";
 import { ensureInMemory } from "../../../base/disk/memory-directory.ts";
 import { InvalidParameterError, UnavailableError } from "../../../base/errors.ts";
@@ -21,6 +21,8 @@ const DIRECTORY_MODE = 0o700;
 const PERMISSIONS = 0o777;
 /** Suffix of a directory that is being written. It is renamed when it is complete. */
 const UNFINISHED = ".next";
+/** This file marks a directory of placeholders. */
+const ENDED = "ended";
 
 export interface TaskFilesInit {
   readonly directory: string;
@@ -70,6 +72,7 @@ export class TaskFiles {
     const files = filesOf(task);
     if (files.length === 0) return [];
     const directory = join(this.#directory, task.id);
+    if (await exists(join(directory, ENDED))) await this.#remove(task.id);
     if (!(await exists(directory))) await this.#write(directory, files, { task, node });
     return files.map(({ kind, entry, target }) => ({
       type: "bind",
@@ -84,13 +87,33 @@ export class TaskFiles {
   async secretsOf(task: Task): Promise<readonly string[] | undefined> {
     const secrets = filesOf(task).filter(({ kind }) => kind === "secret");
     if (secrets.length === 0) return [];
-    const read = ({ entry }: TaskFile) => readFile(join(this.#directory, task.id, entry), "utf8");
-    return await this.#removals.run(() => Promise.all(secrets.map(read))).catch(() => undefined);
+    const directory = join(this.#directory, task.id);
+    const read = ({ entry }: TaskFile) => readFile(join(directory, entry), "utf8");
+    const readAll = async () =>
+      (await exists(join(directory, ENDED))) ? undefined : await Promise.all(secrets.map(read));
+    return await this.#removals.run(readAll).catch(() => undefined);
   }
 
   /** Removes the files of a task that has ended. Never rejects: a failed removal is logged, and repeated by the next sweep. */
   release(taskID: string): Promise<void> {
     return this.#run(() => this.#remove(taskID));
+  }
+
+  /**
+   * Puts empty files in place of those that an ended task has lost. `docker cp` reads a container only if the sources
+   * of all its mounts exist. Never rejects.
+   */
+  async leavePlaceholders(task: Task): Promise<void> {
+    const entries = filesOf(task).map(({ entry }) => entry);
+    if (entries.length === 0) return;
+    const directory = join(this.#directory, task.id);
+    await this.#run(async () => {
+      if (await exists(directory)) return;
+      await this.#create(directory, async (unfinished) => {
+        for (const entry of [ENDED, ...entries])
+          await writeFile(join(unfinished, entry), "", { mode: 0o400 });
+      });
+    });
   }
 
   /**
@@ -113,7 +136,7 @@ export class TaskFiles {
 
   #run(removal: () => Promise<void>): Promise<void> {
     return this.#removals.run(removal).catch((error: unknown) => {
-      this.#log.error("secrets of a task that has ended are not removed", { error });
+      this.#log.error("cannot clean up the secrets of a task that has ended", { error });
     });
   }
 
@@ -127,15 +150,22 @@ export class TaskFiles {
   async #write(directory: string, files: readonly TaskFile[], reader: Reader): Promise<void> {
     const contents = files.map((file) => this.#expandedContentOf(file, files, reader));
     const root = await this.#engine.containerRoot();
+    await this.#create(directory, async (unfinished) => {
+      for (const [index, file] of files.entries()) {
+        const content = contents[index] as Uint8Array;
+        await writeOne(join(unfinished, file.entry), file.target, content, root);
+      }
+    });
+  }
+
+  /** The directory appears with all its files, or not at all. */
+  async #create(directory: string, fill: (unfinished: string) => Promise<void>): Promise<void> {
     await mkdir(this.#directory, { recursive: true, mode: DIRECTORY_MODE });
     await this.#ensureInMemory(this.#directory);
     const unfinished = `${directory}${UNFINISHED}`;
     await rm(unfinished, { recursive: true, force: true });
     await mkdir(unfinished, { mode: DIRECTORY_MODE });
-    for (const [index, file] of files.entries()) {
-      const content = contents[index] as Uint8Array;
-      await writeOne(join(unfinished, file.entry), file.target, content, root);
-    }
+    await fill(unfinished);
     await rename(unfinished, directory);
   }
 

@@ -157,6 +157,9 @@ export class TaskMachine {
     if (this.#status.state === "running")
       this.#containerID ??= this.#status.containerStatus?.containerID;
     this.#ranBefore = container?.phase === "running";
+    // A boot removes the placeholders too.
+    if (isTerminal(this.#status.state) && container !== undefined)
+      void components.files.leavePlaceholders(this.task);
     // After a boot, the session's first report has to include the task's end.
     if (
       this.#status.state === "running" &&
@@ -651,7 +654,7 @@ export class TaskMachine {
     return address === undefined || this.#components.facts.now.reachable.has(address);
   }
 
-  /** Whether a user's stop has ended the task until `docker start`, which the Engine refuses without the task's files. */
+  /** Whether a user's stop has ended the task until `docker start`, which runs the program with the task's files. */
   #awaitsStart(state: TaskState, container: ContainerState | undefined): boolean {
     const isByUser = state === "complete" && this.#causeOf(container) === "command";
     return isByUser && this.task.spec.restartPolicy?.condition === "on-failure";
@@ -687,6 +690,8 @@ export class TaskMachine {
     if (state === "failed") this.#output.noteFailure(container);
     if (this.#awaitsStart(state, container)) this.#components.ports.release(this.task.id);
     else if (isTerminal(state)) this.#releaseResources();
+    if (isTerminal(state) && container !== undefined)
+      void this.#components.files.leavePlaceholders(this.task);
     const wasSignalled = this.#signalledAt !== undefined || this.#stopCause === "failed check";
     const isKilled = state === "failed" && this.#memoryKills.explains(container, wasSignalled);
     const found = {
