@@ -58,18 +58,18 @@ export class JournaledFile {
   async write(parts: JsonParts): Promise<void> {
     const before = this.#written;
     if (before === undefined || before.stamp !== (await this.#stamp()))
-      return await this.writeWhole(parts);
+      return await this.#writeWhole(parts);
     if (areEqual(before.parts, parts)) return;
     const record: JournalRecord = { after: before.digest, pieces: piecesOf(before.parts, parts) };
     const line = JSON.stringify(record);
     if (line.length > before.room || record.pieces.length > PIECES_MAX)
-      return await this.writeWhole(parts);
+      return await this.#writeWhole(parts);
     await appendToFile(this.#journal, `${line}\n`);
     await this.#remember(parts, line, before.room - line.length);
   }
 
   /** Writes a checkpoint. */
-  async writeWhole(parts: JsonParts): Promise<void> {
+  async #writeWhole(parts: JsonParts): Promise<void> {
     const text = parts.join(SEPARATOR);
     await replaceFile(this.path, text);
     // Otherwise a power failure could leave the old checkpoint without its journal.
@@ -80,13 +80,6 @@ export class JournaledFile {
       await syncEntries(dirname(this.path));
     }
     await this.#remember(parts, text, text.length + SLACK);
-  }
-
-  /** Moves the journal's changes into the file, for a reader that knows no journal. */
-  async checkpoint(): Promise<void> {
-    if (!(await this.#hasJournal())) return;
-    const text = await this.read().catch(ignoreAbsence);
-    if (text !== undefined) await this.writeWhole(text.split(SEPARATOR));
   }
 
   async remove(): Promise<void> {

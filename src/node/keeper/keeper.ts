@@ -203,7 +203,7 @@ export class Keeper implements Startable {
     openGate();
     await this.#zones.stop();
     await this.#containerNames.stop({ handedOver: false });
-    await this.#names.checkpoint();
+    await this.#names.flush();
     await this.#states.stop();
     for (const server of [this.#control.server, this.#plugin]) server.closeAllConnections();
     const { pluginSocket, keeperSocket } = this.#init;
@@ -220,12 +220,12 @@ export class Keeper implements Startable {
     this.#handover = "running";
     try {
       // Most files are written here, while the Engine still gets answers.
-      await this.#names.checkpoint();
+      await this.#names.flush();
       const successor = await Successor.start(command);
       await this.#states.handOver(() =>
         this.#ports.frozen(async (reserved) => {
           await successor.pass(reserved);
-          await this.#names.checkpoint();
+          await this.#names.flush();
           await closeServer(this.#lock);
           await successor.finish();
         }),

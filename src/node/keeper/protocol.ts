@@ -118,7 +118,7 @@ export interface KeeperClient {
    * still exist. Call it only while the Engine runs.
    */
   followSignals(): Promise<readonly TaskSignal[]>;
-  /** Answers the other nodes' probes at this address, or nowhere. Keepers up to 0.4.0 refuse the call. */
+  /** Answers the other nodes' probes at this address, or nowhere. */
   answerProbes(address: string | undefined): Promise<void>;
   /** Holds exactly these floating addresses. */
   holdAddresses(addresses: readonly HeldAddress[]): Promise<void>;

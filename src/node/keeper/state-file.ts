@@ -7,7 +7,6 @@ import { decodeState, EMPTY_STATE, encodeState, type KeeperState } from "./keepe
 export class StateFile {
   readonly #file: JournaledFile;
   readonly #log: Logger;
-  #savedNetworks: KeeperState["networks"] | undefined;
 
   constructor(path: string, log: Logger) {
     this.#file = new JournaledFile(path);
@@ -41,14 +40,6 @@ export class StateFile {
 
   /** The state is durable when this resolves. Rejects with DiskRefusedError if the disk is full or read-only. */
   async save(state: KeeperState): Promise<void> {
-    // A keeper of 0.5.0 reads no journal, and needs the networks after a power failure: the Engine never repeats them.
-    if (state.networks === this.#savedNetworks) await this.#file.write(encodeState(state));
-    else await this.#file.writeWhole(encodeState(state));
-    this.#savedNetworks = state.networks;
-  }
-
-  /** Lets a keeper of 0.5.0 find the whole state. */
-  checkpoint(): Promise<void> {
-    return this.#file.checkpoint();
+    await this.#file.write(encodeState(state));
   }
 }

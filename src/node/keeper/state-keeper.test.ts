@@ -17,7 +17,6 @@ class FakeDisk {
   }
 
   readonly load = async () => EMPTY_STATE;
-  readonly checkpoint = async () => {};
 
   async save(state: KeeperState): Promise<void> {
     if (this.fault !== undefined) {

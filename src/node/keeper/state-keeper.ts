@@ -24,7 +24,7 @@ export class HandedOverError extends UnavailableError {
 }
 
 export interface StateKeeperComponents {
-  readonly file: Pick<StateFile, "load" | "save" | "checkpoint">;
+  readonly file: Pick<StateFile, "load" | "save">;
   readonly clock: Clock;
   readonly log: Logger;
   readonly onChange: (before: KeeperState, after: KeeperState) => void;
@@ -86,7 +86,6 @@ export class StateKeeper {
       if (this.#handedOver) throw new HandedOverError();
       await this.#writes.idle();
       if (this.#unsaved) await this.#save(this.#state);
-      await this.#components.file.checkpoint();
       await work();
       this.#handedOver = true;
     });
@@ -98,10 +97,6 @@ export class StateKeeper {
     await this.#changes.idle();
     await this.#writes.run(() => this.#saveAgain());
     this.#retry?.cancel();
-    const { file, log } = this.#components;
-    await this.#writes
-      .run(() => file.checkpoint())
-      .catch((error: unknown) => log.error("cannot write the keeper's whole state", { error }));
   }
 
   #write(): Promise<void> {

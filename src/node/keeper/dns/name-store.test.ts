@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from "node:fs";
+import { mkdtempSync, readdirSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -53,7 +53,4 @@ test("a changed name is written without the others, and the next keeper of eithe
   const next = open();
   await next.load();
   assert.deepEqual(next.get(SET)?.find("web7")?.addresses, ["10.0.2.7"]);
-  await next.checkpoint();
-  const whole = JSON.parse(readFileSync(join(directory, `${SET}.json`), "utf8"));
-  assert.deepEqual(whole.put, names.get(SET)?.groups);
 });

@@ -115,18 +115,6 @@ export class NameStore {
     });
   }
 
-  /** Like `flush`, and lets a keeper of 0.5.0 find all names. That version reads no journal. */
-  async checkpoint(): Promise<void> {
-    await this.flush();
-    await this.#writes.run(async () => {
-      for (const [set, file] of this.#files) {
-        await file
-          .checkpoint()
-          .catch((error: unknown) => this.#log.error("cannot write names", { set, error }));
-      }
-    });
-  }
-
   #begin(change: NameSetChange): NameIndex {
     if (!this.#sets.has(change.set) && this.#sets.size >= SETS_MAX) {
       throw new ConflictError("the keeper has too many sets of names");
