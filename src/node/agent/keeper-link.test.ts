@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { silentLogger } from "../../base/logger.ts";
 import { FakeClock } from "../../base/testing/fake-clock.ts";
+import { FakeEngine } from "../engine/testing/fake-engine.ts";
 import { FactTable } from "./facts.ts";
 import { KeeperLink, reservedKeys } from "./keeper-link.ts";
 import { FakeKeeper } from "./testing/fakes.ts";
@@ -16,6 +17,7 @@ test("ports that another program made the keeper release are requested again, re
   const link = new KeeperLink({
     facts,
     keeper,
+    engine: new FakeEngine(),
     ensureKeeper: async () => {},
     clock: new FakeClock(),
     log: silentLogger,
@@ -38,5 +40,23 @@ test("ports that another program made the keeper release are requested again, re
   await reserved([]);
   await link.reservePorts(() => [WEB]);
   assert.deepEqual(keeper.asked, [["tcp/8080"], [], ["tcp/8080"]]);
+  await link.stop();
+});
+
+test("a new keeper gets the Engine's endpoints before any task counts as gone", async () => {
+  const facts = new FactTable();
+  const endpoint = { networkID: "n1", endpointID: "e1", address: "10.0.1.5", sandboxKey: "/netns" };
+  const link = new KeeperLink({
+    facts,
+    keeper: new FakeKeeper(),
+    engine: { pluginRecords: async () => ({ networks: [], endpoints: [endpoint] }) },
+    ensureKeeper: async () => {},
+    clock: new FakeClock(),
+    log: silentLogger,
+  });
+  const first = Promise.withResolvers<string | undefined>();
+  facts.watch(["endpoints"], () => first.resolve(facts.now.endpoints?.[0]?.address));
+  link.start();
+  assert.equal(await first.promise, endpoint.address);
   await link.stop();
 });

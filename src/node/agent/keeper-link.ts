@@ -3,12 +3,13 @@
  * These facts stay while the keeper is away, since its links and sockets stay as well.
  */
 
-import { type Clock, delay } from "../../base/clock.ts";
+import { type Clock, delay, within } from "../../base/clock.ts";
 import { onceForEach } from "../../base/data/memo.ts";
 import { isTemporary } from "../../base/errors.ts";
-import type { Startable } from "../../base/lifecycle.ts";
+import { Reconciler, type Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import { Serial } from "../../base/serial.ts";
+import type { Engine } from "../engine/engine.ts";
 import type { KeeperClient, KeeperEvent, PortRequest, PortResult } from "../keeper/protocol.ts";
 import { reservationKey } from "../keeper/protocol.ts";
 import { Backoff } from "./backoff.ts";
@@ -16,7 +17,11 @@ import type { FactsOf } from "./facts.ts";
 import type { NameSet } from "./mesh/answered-names.ts";
 import { NamePublisher } from "./mesh/name-publisher.ts";
 
+/** The agent waits this long for the Engine's records. Then it uses the endpoints that the keeper has. */
+const RESTORE_MS_MAX = 2_000;
+
 export interface KeeperLinkComponents {
+  readonly engine: Pick<Engine, "pluginRecords">;
   readonly facts: FactsOf<"KeeperLink">;
   readonly keeper: KeeperClient;
   /** Starts a keeper if none answers. Called before each connection. */
@@ -38,10 +43,18 @@ export class KeeperLink implements Startable {
   readonly #portCalls = new Serial();
   readonly #names: NamePublisher;
   readonly #nameCalls = new Serial();
+  readonly #restoring: Reconciler;
 
   constructor(components: KeeperLinkComponents) {
     this.#components = components;
     this.#names = new NamePublisher(components.keeper, components.log);
+    const { facts, clock, log } = components;
+    this.#restoring = new Reconciler({
+      clock,
+      pass: () => this.#restore(),
+      onError: (error) => log.debug("the keeper does not get the Engine's records yet", { error }),
+    });
+    facts.watch(["engineContact"], () => this.#restoring.markDirty());
   }
 
   start(): void {
@@ -50,6 +63,8 @@ export class KeeperLink implements Startable {
 
   async stop(): Promise<void> {
     this.#stopping.abort();
+    // An Engine that hangs must not delay the stop.
+    void this.#restoring.stop();
     await this.#following;
     await this.#portCalls.idle();
     await this.#nameCalls.idle();
@@ -97,6 +112,9 @@ export class KeeperLink implements Startable {
       try {
         await ensureKeeper();
         this.#resumeSignals();
+        // A task without an endpoint loses its connections, so the keeper gets the missing ones first.
+        this.#restoring.markDirty();
+        await within(clock, RESTORE_MS_MAX, this.#restoring.idle());
         for await (const event of keeper.events(signal)) {
           backoff.reset();
           this.#onEvent(event);
@@ -110,6 +128,15 @@ export class KeeperLink implements Startable {
       this.#names.forget();
       await delay(clock, "keeper-retry", backoff.next(), signal).catch(() => {});
     }
+  }
+
+  /** Gives the keeper the Engine's networks and endpoints, which its file may lack. */
+  async #restore(): Promise<void> {
+    const { facts, keeper, engine } = this.#components;
+    if (facts.now.engineContact.state === "silent") return;
+    const joined = (await keeper.status()).endpoints.filter(({ state }) => state === "joined");
+    const known = new Set(joined.map(({ endpointID }) => endpointID));
+    await keeper.restore(await engine.pluginRecords(known));
   }
 
   /** A new keeper does not follow the Engine yet. The worker makes the same call when the Engine returns. */

@@ -18,6 +18,7 @@ import type {
 } from "../../shared/cluster/objects.ts";
 import type { ContainerOptions } from "../../shared/cluster/tasks/container-labels.ts";
 import type { ContainerNames } from "../../shared/cluster/tasks/task-names.ts";
+import type { PluginRecords } from "../../shared/plugins/network-plugin.ts";
 
 /** A restarted Engine answers again within this time. After it, the node works on without the Engine. */
 export const ENGINE_AWAY_MS = 10_000;
@@ -233,6 +234,8 @@ export interface Engine {
    * containers use one. With `forGood`, stopped containers do not count, although they cannot start without it.
    */
   sweepNetworks(isWanted: (name: string) => boolean, forGood?: boolean): Promise<void>;
+  /** The networks of Weft's plugin, and the endpoints in them whose IDs are not among these. */
+  pluginRecords(knownEndpoints: ReadonlySet<string>): Promise<PluginRecords>;
   /** Creates a container, or adopts an existing one of the same task. Resolves with its ID. */
   create(config: ContainerConfig): Promise<string>;
   start(containerID: string): Promise<void>;

@@ -8,6 +8,7 @@ import { type Json } from "../../base/data/decode.ts";
 import { whole } from "../../base/data/every-field.ts";
 import { errorOfCode, SystemError, UnavailableError, type WeftError } from "../../base/errors.ts";
 import { request as httpRequest } from "../../base/net/node-http.ts";
+import type { PluginRecords } from "../../shared/plugins/network-plugin.ts";
 import type { NameSetChange } from "./dns/name-sets.ts";
 import { decodeHeldAddresses } from "./held-file.ts";
 import { BODY_BYTES_MAX } from "./http-body.ts";
@@ -72,6 +73,10 @@ export class HTTPKeeperClient implements KeeperClient {
 
   async keepNames(sets: readonly string[]): Promise<void> {
     await this.#call({ method: "PUT", path: "/name-sets", body: { sets } });
+  }
+
+  async restore(records: PluginRecords): Promise<void> {
+    await this.#call({ method: "POST", path: "/records", body: records });
   }
 
   async expectStop(sandboxKey: string): Promise<void> {

@@ -50,6 +50,7 @@ class Rig implements AsyncDisposable {
     changeNames: async (change) => void this.names.push(change),
     keepNames: async (sets) => void this.kept.push(sets),
     addresses: { held: [], hold: async () => {} },
+    restore: async () => {},
     expectStop: () => {},
     probes: { listenAt: async () => {} },
     signals: { follow: async () => [] },

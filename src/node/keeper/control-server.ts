@@ -7,6 +7,7 @@ import { InvalidParameterError, NotFoundError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import { statusOf } from "../../base/net/http-status.ts";
 import { createServer } from "../../base/net/node-http.ts";
+import type { PluginRecords } from "../../shared/plugins/network-plugin.ts";
 import type { AddressHolder } from "./address-holder.ts";
 import { decodeNameSetChange, type NameSetChange, nameSetID } from "./dns/name-sets.ts";
 import { decodeHeldAddresses } from "./held-file.ts";
@@ -22,6 +23,7 @@ import {
   unlessEmpty,
 } from "./json-fields.ts";
 import { decodePorts } from "./keeper-state.ts";
+import { decodeRecords } from "./plugin/restore.ts";
 import { type ProbeListener } from "./probe-listener.ts";
 import type { KeeperEvent, KeeperStatus, PortRequest, PortResult } from "./protocol.ts";
 import type { SignalLog } from "./signal-log.ts";
@@ -39,6 +41,7 @@ export interface ControlServerComponents {
   /** Both resolve when containers and load balancers get the new answers. */
   readonly changeNames: (change: NameSetChange) => Promise<void>;
   readonly keepNames: (sets: readonly string[]) => Promise<void>;
+  readonly restore: (records: PluginRecords) => Promise<void>;
   readonly expectStop: (sandboxKey: string) => void;
   readonly probes: Pick<ProbeListener, "listenAt">;
   readonly signals: Pick<SignalLog, "follow">;
@@ -68,6 +71,10 @@ export class ControlServer {
     },
     "PUT /name-sets": async (body, response) => {
       await this.#components.keepNames(decode(list(anyText), body["sets"], "sets").map(nameSetID));
+      sendJSON(response, 200, {});
+    },
+    "POST /records": async (body, response) => {
+      await this.#components.restore(decodeRecords(body));
       sendJSON(response, 200, {});
     },
     "POST /expected-stop": (body, response) => {

@@ -136,6 +136,7 @@ export class Keeper implements Startable {
         this.#zones.refresh();
         await this.#zones.idle();
       },
+      restore: (records) => plugin.restore(records),
       expectStop: (sandboxKey) => {
         // Other sandboxes never leave, and would be remembered for ever.
         const endpoints = [...this.#states.current.endpoints.values()];

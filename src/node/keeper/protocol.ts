@@ -6,6 +6,7 @@
 
 import type { PortProtocol } from "../../shared/cluster/objects/ports.ts";
 import { sharerKey } from "../../shared/mesh/mesh.ts";
+import type { PluginRecords } from "../../shared/plugins/network-plugin.ts";
 import type { NameSetChange } from "./dns/name-sets.ts";
 
 export const KEEPER_SOCKET = "/run/weft/keeper.sock";
@@ -111,6 +112,8 @@ export interface KeeperClient {
   changeNames(change: NameSetChange): Promise<void>;
   /** Removes all other sets of names. */
   keepNames(sets: readonly string[]): Promise<void>;
+  /** Adds the networks and endpoints that the keeper lacks. Keepers up to 0.6.0 refuse the call. */
+  restore(records: PluginRecords): Promise<void>;
   /** Announces the stop of the container with this sandbox. It then keeps its links until its clients have its last bytes. */
   expectStop(sandboxKey: string): Promise<void>;
   /**

@@ -3,7 +3,7 @@
  * during a write share the next one, since a host that boots starts all its containers together.
  *
  * While the disk is full or read-only, the keeper continues with the state in memory, and tries again to write it. After a
- * crash the daemon and the Engine repeat what the file lacks.
+ * crash the daemon repeats what the file lacks.
  */
 import type { Clock, Timer } from "../../base/clock.ts";
 import { DiskRefusedError } from "../../base/disk/files.ts";

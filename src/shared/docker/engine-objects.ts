@@ -53,6 +53,7 @@ export const decodeInfo = decoder(
 
 const endpoint = object({
   NetworkID: text,
+  EndpointID: text,
   IPAddress: optionalText,
   IPPrefixLen: optionalNumber,
   GlobalIPv6Address: text,

@@ -17,3 +17,29 @@ export const ALIASES_OPTION = "weft.aliases";
 
 /** The name of Weft's network and IPAM driver on the local Engine, and of the plugin socket. */
 export const PLUGIN_NAME = "weft";
+
+/** The Engine's records of the plugin's networks and endpoints. The Engine never repeats the calls that created them. */
+export interface PluginRecords {
+  readonly networks: readonly PluginNetwork[];
+  readonly endpoints: readonly PluginEndpoint[];
+}
+
+export interface PluginNetwork {
+  readonly networkID: string;
+  /** The driver's options. */
+  readonly options?: unknown;
+  /** The IPv4 subnets. */
+  readonly subnets: readonly string[];
+}
+
+/** An endpoint of a running container. Its addresses have no prefix length. */
+export interface PluginEndpoint {
+  readonly networkID: string;
+  readonly endpointID: string;
+  readonly address: string;
+  readonly addressIPv6?: string;
+  readonly sandboxKey: string;
+}
+
+/** The plugin's refusal of an endpoint in an unknown network. The Engine passes on only this text. */
+export const UNKNOWN_NETWORK = "Weft's keeper has lost its record of this network";

@@ -9,6 +9,7 @@ import {
   makeMeshEndpoint,
   makeMeshService,
 } from "../../../shared/mesh/testing/mesh-parts.ts";
+import type { PluginRecords } from "../../../shared/plugins/network-plugin.ts";
 import type { SessionReporter, TaskStatusUpdate } from "../../../shared/protocol/assignment.ts";
 import { type MeshView } from "../../datapath/desired/mesh-view.ts";
 import type { NameSetChange } from "../../keeper/dns/name-sets.ts";
@@ -122,6 +123,11 @@ export class FakeKeeper implements KeeperClient {
   async followSignals(): Promise<readonly TaskSignal[]> {
     this.#check();
     return [...this.signals];
+  }
+
+  async restore({ endpoints }: PluginRecords): Promise<void> {
+    this.#check();
+    for (const { address } of endpoints) this.join(address);
   }
 
   async stop(): Promise<void> {}

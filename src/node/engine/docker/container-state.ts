@@ -8,6 +8,7 @@ import {
   type DockerEndpoint,
   decodeContainer,
 } from "../../../shared/docker/engine-objects.ts";
+import { UNKNOWN_NETWORK } from "../../../shared/plugins/network-plugin.ts";
 import type { ContainerHealth, ContainerState } from "../engine.ts";
 import { CONTAINER_PHASES } from "./engine-reports.ts";
 
@@ -64,7 +65,8 @@ function gatewaysOf(endpoints: readonly DockerEndpoint[]): ContainerState["gatew
 }
 
 function isOfTask(error: string): boolean {
-  return error !== "" && !CUT_SHORT.test(error) && !LEFT_BEHIND.test(error);
+  if (error === "" || error.includes(UNKNOWN_NETWORK)) return false;
+  return !CUT_SHORT.test(error) && !LEFT_BEHIND.test(error);
 }
 
 /** The same for a row of `GET /containers/json`, which has fewer fields. */

@@ -7,6 +7,7 @@ import { json } from "node:stream/consumers";
 import { it, type TestContext } from "node:test";
 import { ConflictError, SystemError, UnavailableError } from "../../../base/errors.ts";
 import { FakeClock } from "../../../base/testing/fake-clock.ts";
+import { UNKNOWN_NETWORK } from "../../../shared/plugins/network-plugin.ts";
 import { FakeEngineSocket } from "../testing/fake-engine-socket.ts";
 import { DockerEngine } from "./docker-engine.ts";
 
@@ -125,12 +126,13 @@ it("compares containers with the last list by their state and health, not by the
   engine.close();
 });
 
-it("a start that the Engine's own end cut short is tried again, and no failure of the task", async () => {
+it("a start that the Engine's own end or a new keeper cut short is tried again, and no failure of the task", async () => {
   let message = "";
   const messages = [
     "transport is closing: unavailable",
     "failed to update store for object type *libnetwork.endpoint: open : no such file or directory",
     "failed to update store for object type *libnetwork.Endpoint: database not open",
+    `failed to create endpoint web.1.t1 on network app: ${UNKNOWN_NETWORK}`,
     "endpoint with name web.1.t1 already exists in network ingress",
   ];
   await using socket = await FakeEngineSocket.serve((_request, response) => {

@@ -26,7 +26,11 @@ import {
   decodeCreated,
   decodeInfo,
 } from "../../../shared/docker/engine-objects.ts";
-import { PLUGIN_NAME } from "../../../shared/plugins/network-plugin.ts";
+import {
+  PLUGIN_NAME,
+  type PluginRecords,
+  UNKNOWN_NETWORK,
+} from "../../../shared/plugins/network-plugin.ts";
 import type {
   ContainerConfig,
   ContainerNetwork,
@@ -65,6 +69,7 @@ import { ImagePulls } from "./image-pulls.ts";
 import { demultiplex, terminalLines } from "./log-frames.ts";
 import { PlaceholderNetworks } from "./placeholder-networks.ts";
 import { legacyPluginNames, PLUGIN_DIRECTORIES, type PluginDirectories } from "./plugin-address.ts";
+import { readPluginRecords } from "./plugin-records.ts";
 
 /** Added to the grace period of a stop. Without its network driver the Engine waits 15 s on each call. */
 const STOP_MARGIN_MS = 120_000;
@@ -238,6 +243,10 @@ export class DockerEngine implements Engine {
     return this.#networks.sweep(isWanted, forGood);
   }
 
+  pluginRecords(knownEndpoints: ReadonlySet<string>): Promise<PluginRecords> {
+    return readPluginRecords(this.#client, knownEndpoints);
+  }
+
   /** Names of the networks that Weft made on this Engine. */
   networks(): Promise<readonly string[]> {
     return this.#networks.list();
@@ -257,6 +266,7 @@ export class DockerEngine implements Engine {
       await this.#client.call("POST", `/containers/${containerID}/start`, { harmless: [304] });
     } catch (error) {
       const [text, now] = [messageOf(error), this.#clock.monotonic()];
+      if (text.includes(UNKNOWN_NETWORK)) throw new UnavailableError(text, { cause: error });
       if (CUT_SHORT.test(text)) this.#cutShortAt = now;
       else if (!LEFT_BEHIND.test(text) || now - this.#cutShortAt >= ENDING_MS_MAX) throw error;
       // The container is not at fault, and starts when the Engine is back.

@@ -14,6 +14,7 @@ import {
 import type { FailedCheck, LocalNetwork } from "../../../shared/cluster/objects.ts";
 import type { ContainerNames } from "../../../shared/cluster/tasks/task-names.ts";
 import { isLocalVolume } from "../../../shared/cluster/volumes/local-volumes.ts";
+import type { PluginRecords } from "../../../shared/plugins/network-plugin.ts";
 import type {
   ContainerConfig,
   ContainerEvent,
@@ -191,6 +192,12 @@ export class FakeEngine implements Engine {
     for (const [name, { ours }] of this.networks) {
       if (ours && !isWanted(name)) this.networks.delete(name);
     }
+  }
+
+  /** The fake calls no plugin, so it has no records of one. */
+  async pluginRecords(): Promise<PluginRecords> {
+    this.#check();
+    return { networks: [], endpoints: [] };
   }
 
   async create(config: ContainerConfig): Promise<string> {

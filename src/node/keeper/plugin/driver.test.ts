@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { decodeState, EMPTY_STATE, encodeState, type KeeperState } from "../keeper-state.ts";
 import { handle, linkNames, type PluginResult, peerOf } from "./driver.ts";
 import type { PluginRequest } from "./requests.ts";
+import { decodeRecords, withRecords } from "./restore.ts";
 
 const networkID = "n".padEnd(64, "0");
 const first = "a1".padEnd(64, "0");
@@ -96,7 +97,7 @@ test("an endpoint with an IPv6 address has a gateway of that family too", () => 
 });
 
 test("exactly one endpoint of a sandbox returns the gateway, also when the call is repeated", () => {
-  const both = run(EMPTY_STATE, create(first, "10.255.0.5"), create(second, "10.254.0.5"));
+  const both = run(EMPTY_STATE, network, create(first, "10.255.0.5"), create(second, "10.254.0.5"));
   const firstJoined = run(both.state, join(first));
   const secondJoined = run(firstJoined.state, join(second));
   assert.equal(secondJoined.response["Gateway"], undefined);
@@ -130,7 +131,7 @@ test("the Engine can repeat every call", () => {
 });
 
 test("an address in use by a living endpoint is refused; one whose link is gone is free", () => {
-  const { state } = run(EMPTY_STATE, create(first, "10.255.0.5"), join(first));
+  const { state } = run(EMPTY_STATE, network, create(first, "10.255.0.5"), join(first));
   assert.throws(
     () => handle(state, create(second, "10.255.0.5"), everythingExists),
     /address 10\.255\.0\.5 is in use by endpoint a1/,
@@ -139,9 +140,31 @@ test("an address in use by a living endpoint is refused; one whose link is gone 
   assert.equal(result.state.endpoints.get(second)?.address, "10.255.0.5");
 });
 
-test("an endpoint of an unknown network is accepted, with the uplink's MTU", () => {
-  const { effects } = run(EMPTY_STATE, create(first, "10.255.0.5"), join(first));
-  assert.equal(effects[0]?.kind === "link.create" && "mtu" in effects[0], false);
+test("an endpoint of an unknown network is refused, because its kind of link is unknown", () => {
+  assert.throws(() => run(EMPTY_STATE, create(first, "10.0.1.5")), /lost its record/);
+});
+
+test("the Engine's records restore a lost or old state, without endpoints that have left since", () => {
+  const subnets = ["10.0.1.0/24", "10.0.2.0/24"];
+  for (const [options, fields] of [
+    [{ "com.docker.network.driver.mtu": "1400" }, { mtu: 1400 }],
+    [
+      { "weft.kind": "overlay", "weft.vni": "4097" },
+      { vni: 4097, subnets },
+    ],
+  ] as const) {
+    const made = { kind: "network.create", networkID, ...fields } as const;
+    const old = run(EMPTY_STATE, made, create(first, "10.0.1.5")).state;
+    const { state } = run(old, join(first));
+    const records = decodeRecords({
+      networks: [{ networkID, options, subnets }],
+      endpoints: [{ networkID, endpointID: first, address: "10.0.1.5", sandboxKey }],
+    });
+    assert.deepEqual(withRecords(EMPTY_STATE, records, everythingExists), state);
+    assert.deepEqual(withRecords(old, records, everythingExists), state);
+    assert.equal(withRecords(state, records, everythingExists), state);
+    assert.equal(withRecords(EMPTY_STATE, records, nothingExists).endpoints.size, 0);
+  }
 });
 
 test("endpoints that a killed keeper forgot can be left and deleted", () => {

@@ -15,6 +15,7 @@ import {
   TASK_LINK_PREFIX,
 } from "../../../shared/mesh/kernel-names.ts";
 import { macOf, PORT_PREFIX } from "../../../shared/mesh/overlay-links.ts";
+import { UNKNOWN_NETWORK } from "../../../shared/plugins/network-plugin.ts";
 import type { EndpointRecord, KeeperNetwork, KeeperState } from "../keeper-state.ts";
 import { ADDRESS_SPACE, requestAddress, requestPool } from "./ipam.ts";
 import type { PluginRequest } from "./requests.ts";
@@ -135,17 +136,16 @@ function deleteNetwork(state: KeeperState, networkID: string): PluginResult {
   return { state: { ...state, networks }, response: {}, effects: [] };
 }
 
-/**
- * Accepts endpoints of unknown networks too: the Engine has its own records, and the keeper's would add only an
- * MTU.
- */
 function createEndpoint(
   state: KeeperState,
   request: Of<"endpoint.create">,
   { linkExists }: PluginContext,
 ): PluginResult {
   const { networkID, endpointID, address, addressIPv6, interfacePrefix, interfaceName } = request;
-  const vni = state.networks.get(networkID)?.vni;
+  const network = state.networks.get(networkID);
+  if (network === undefined)
+    throw new NotFoundError(`${UNKNOWN_NETWORK}: try again when Weft's daemon runs`);
+  const { vni } = network;
   for (const other of state.endpoints.values()) {
     if (other.endpointID === endpointID || other.address !== address || other.vni !== vni) continue;
     if (other.state === "joined" && linkExists(other.link)) {

@@ -4,11 +4,13 @@
  */
 
 import { isLink } from "../../../kernel/routes/links.ts";
+import type { PluginRecords } from "../../../shared/plugins/network-plugin.ts";
 import type { KeeperState } from "../keeper-state.ts";
 import { applyLinkEffect } from "../links.ts";
 import type { StateKeeper } from "../state-keeper.ts";
 import { handle } from "./driver.ts";
 import type { PluginRequest } from "./requests.ts";
+import { withRecords } from "./restore.ts";
 
 export interface PluginComponents {
   readonly states: StateKeeper;
@@ -23,6 +25,15 @@ export class Plugin {
 
   constructor(components: PluginComponents) {
     this.#components = components;
+  }
+
+  async restore(records: PluginRecords): Promise<void> {
+    const { states, onEndpoints } = this.#components;
+    await states.change(async (state) => ({
+      state: withRecords(state, records, { linkExists: isLink }),
+      value: undefined,
+    }));
+    await onEndpoints(states.current);
   }
 
   async answer(request: PluginRequest): Promise<Readonly<Record<string, unknown>>> {

@@ -42,6 +42,7 @@ import {
   textThatIs,
   unlessEmpty,
 } from "../json-fields.ts";
+import type { KeeperNetwork } from "../keeper-state.ts";
 import { ADDRESS_SPACE } from "./ipam.ts";
 
 export type PluginRequest =
@@ -105,16 +106,15 @@ const pools = list(
 const ofNetwork = object({ NetworkID: text });
 const ofEndpoint = object({ EndpointID });
 const join = object({ EndpointID, SandboxKey: text });
+const driverOptions = objectOrEmpty({
+  [KIND_OPTION]: kind,
+  [MTU_OPTION]: unlessEmpty(numberOption(MTU_MIN, MTU_MAX)),
+  [OVERHEAD_OPTION]: unlessEmpty(numberOption(0, MTU_MAX)),
+  [VNI_OPTION]: v.optional(v.unknown()),
+});
 const newNetwork = object({
   NetworkID: text,
-  Options: objectOrEmpty({
-    [GENERIC_OPTIONS]: objectOrEmpty({
-      [KIND_OPTION]: kind,
-      [MTU_OPTION]: unlessEmpty(numberOption(MTU_MIN, MTU_MAX)),
-      [OVERHEAD_OPTION]: unlessEmpty(numberOption(0, MTU_MAX)),
-      [VNI_OPTION]: v.optional(v.unknown()),
-    }),
-  }),
+  Options: objectOrEmpty({ [GENERIC_OPTIONS]: v.optional(v.unknown()) }),
   IPv4Data: pools,
   IPv6Data: pools,
 });
@@ -188,16 +188,25 @@ function createNetwork(body: Json): PluginRequest {
       "a network of Weft needs Weft's own IPAM driver: create it with --ipam-driver weft",
     );
   }
-  const options = Options[GENERIC_OPTIONS];
+  const subnets = IPv4Data.map(({ Pool }) => Pool);
+  return { kind: "network.create", ...decodeNetwork(NetworkID, Options[GENERIC_OPTIONS], subnets) };
+}
+
+/** The keeper's record of a network with these driver options and IPv4 subnets. */
+export function decodeNetwork(
+  networkID: string,
+  given: unknown,
+  subnets: readonly unknown[],
+): KeeperNetwork {
+  const options = decode(driverOptions, given);
   const network = {
-    kind: "network.create",
-    networkID: NetworkID,
+    networkID,
     ...defined({ mtu: options[MTU_OPTION], encryptionOverhead: options[OVERHEAD_OPTION] }),
   } as const;
   if (options[KIND_OPTION] !== KIND_OVERLAY) return network;
   const vni = decode(numberOption(VNI_MIN, VNI_MAX), options[VNI_OPTION], `option ${VNI_OPTION}`);
-  if (IPv4Data.length <= 1) return { ...network, vni };
-  return { ...network, vni, subnets: IPv4Data.map(({ Pool }) => decode(text, Pool, "Pool")) };
+  if (subnets.length <= 1) return { ...network, vni };
+  return { ...network, vni, subnets: subnets.map((subnet) => decode(text, subnet, "Pool")) };
 }
 
 function numberOption(least: number, most: number) {
