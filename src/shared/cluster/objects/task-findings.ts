@@ -3,6 +3,7 @@ import type { PortProtocol } from "./ports.ts";
 
 /** The store keeps findings, so longer lists and texts are cut. */
 export const FINDING_LIMITS = {
+  networks: 64,
   ranges: 16,
   listeners: 8,
   peers: 8,
@@ -129,6 +130,10 @@ export interface TaskFindings {
   readonly outdatedVolume?: string;
   /** The path of an image's `VOLUME` without a mount. The Engine puts an anonymous volume there. */
   readonly imageVolume?: string;
+  /** The container is paused, as by `docker pause`. */
+  readonly paused?: true;
+  /** The IDs of the networks that the running container has left, as by `docker network disconnect`. */
+  readonly disconnected?: readonly string[];
   /** The task is at its CPU limit most of the time. */
   readonly throttled?: true;
   /** The task asks its worker's API for what only managers answer. */

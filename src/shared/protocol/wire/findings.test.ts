@@ -28,6 +28,8 @@ test("findings come as they were sent", () => {
       afterMs: 0,
     },
     outOfMemory: true,
+    paused: true,
+    disconnected: ["net1"],
     failedCheck: { exitCode: -1, output: "" },
     logLines: ["größe 🙂", "two"],
     missing: "device",
@@ -47,7 +49,8 @@ test("findings come as they were sent", () => {
 test("the manager cuts long findings and removes control characters", () => {
   const many = <Item>(item: Item) => Array.from({ length: 100 }, () => item);
   const text = `\u001b[2Ja${"🙂".repeat(1_000)}`;
-  const { listening, failedCheck, logLines, unresolved } = received({
+  const { listening, failedCheck, logLines, unresolved, disconnected } = received({
+    disconnected: many("net1"),
     unresolved: many("db"),
     listening: { served: many(range), unserved: many(range), instead: many(listener) },
     failedCheck: { exitCode: 1, output: text },
@@ -55,6 +58,7 @@ test("the manager cuts long findings and removes control characters", () => {
   }) as Required<TaskFindings>;
   assert.deepEqual(
     {
+      networks: disconnected.length,
       peers: unresolved?.length,
       ranges: Math.max(listening.served.length, listening.unserved.length),
       listeners: listening.instead.length,

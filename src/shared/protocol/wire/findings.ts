@@ -34,6 +34,7 @@ export function encodeFindings(findings: TaskFindings): TaskFindingsMessage {
     logLines = [],
     unresolved = [],
     unreached = [],
+    disconnected = [],
     ...others
   } = findings;
   return create(TaskFindingsSchema, {
@@ -41,6 +42,7 @@ export function encodeFindings(findings: TaskFindings): TaskFindingsMessage {
     logLines: [...logLines],
     unresolved: [...unresolved],
     unreached: [...unreached],
+    disconnected: [...disconnected],
     ...defined({
       refusing: refusing && { listeners: [...refusing.listeners] },
       imageCopy: imageCopy && {
@@ -96,8 +98,14 @@ function decodeProblems({
   refusing,
   throttled,
   needsManager,
+  paused,
+  disconnected,
 }: TaskFindingsMessage) {
   return present({
+    paused,
+    disconnected: disconnected
+      .slice(0, FINDING_LIMITS.networks)
+      .filter((id) => /^[\w-]{1,64}$/.test(id)),
     unresolved: unresolved.slice(0, FINDING_LIMITS.peers).filter(isInternalName),
     unreached: unreached
       .slice(0, FINDING_LIMITS.peers)
