@@ -128,7 +128,8 @@ describe("the Docker Engine", { skip }, () => {
       const listed = (await engine.list(new Set([containerID]))).find(
         ({ taskID }) => taskID === "paused",
       );
-      assert.deepEqual(listed, before, command[0]);
+      const pause = command[0] === "pause" && { isPaused: true };
+      assert.deepEqual(listed, { ...before, ...pause }, command[0]);
     }
     await engine.remove(containerID);
   });

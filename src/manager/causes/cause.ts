@@ -11,6 +11,7 @@ export type CauseKind =
   | "cannot-start"
   | "out-of-memory"
   | "unhealthy"
+  | "paused"
   | "crash"
   | "program"
   | "file-access"

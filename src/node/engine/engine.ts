@@ -117,6 +117,8 @@ export interface ContainerState {
   readonly taskID: string;
   readonly phase: ContainerPhase;
   readonly health: ContainerHealth;
+  /** The processes of a running container are frozen. */
+  readonly isPaused?: true;
   /** The container has a health check, which may not have begun. */
   readonly isChecked?: true;
   /** The last health check if it has failed, with its whole output. */
@@ -143,7 +145,7 @@ export interface ContainerEvent {
   readonly taskID: string;
   readonly containerID: string;
   /** `signal`: the container got a signal and may end. `oom`: the kernel has killed a process of it for lack of memory. */
-  readonly kind: "start" | "signal" | "oom" | "die" | "health" | "remove";
+  readonly kind: "start" | "signal" | "oom" | "die" | "health" | "pause" | "unpause" | "remove";
   /** As "15". */
   readonly signal?: string;
 }

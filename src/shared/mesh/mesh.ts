@@ -176,7 +176,7 @@ export interface MeshEndpoint {
   /** The node sets it for a draining endpoint that may be dead. Half-open connections are moved to another one. */
   readonly silent?: true;
   /**
-   * The endpoint would be live, but its node may have failed. Managers send it as draining. The node makes it live while
+   * The endpoint would be live, but it is paused or its node may have failed. Managers send it as draining. The node makes it live while
    * its service has no other.
    */
   readonly suspect?: true;

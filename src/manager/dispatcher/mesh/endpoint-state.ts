@@ -14,6 +14,7 @@ import {
 import { type MeshEndpoint } from "../../../shared/mesh/mesh.ts";
 import type { OnDamage } from "../damaged-objects.ts";
 import type { Suspicion, Suspicions } from "../nodes/suspicions.ts";
+import { isPausedBesideReplica } from "./paused-tasks.ts";
 
 /** Results of probing the endpoints of nodes whose daemon does not answer. */
 export interface EndpointEvidence {
@@ -78,7 +79,8 @@ export function endpointState(
   switch (reachOf(task, node, facts)) {
     case "reached":
       if (!wouldServe) return { state: "draining" };
-      return { state: state === "running" ? "live" : "starting" };
+      if (state !== "running") return { state: "starting" };
+      return isPausedBesideReplica(task, ofService) ? suspect : { state: "live" };
     case "Engine away":
       return { state: "draining" };
     case "returning":

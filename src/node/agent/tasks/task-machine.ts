@@ -325,7 +325,7 @@ export class TaskMachine {
   observe(container: ContainerState | undefined): void {
     this.#containerID ??= container?.containerID;
     if (container?.phase === "running") this.#memoryKills.noteAlive();
-    const fields = ["phase", "health", "exitCode"] as const;
+    const fields = ["phase", "health", "exitCode", "isPaused"] as const;
     if (fields.some((field) => container?.[field] !== this.#seen?.[field])) this.markDirty();
   }
 
@@ -602,6 +602,8 @@ export class TaskMachine {
     );
     if (imageVolume !== undefined && imageVolume !== this.#status.findings?.imageVolume)
       this.#setFindings({ imageVolume });
+    const paused = this.#seen?.isPaused;
+    if (paused !== this.#status.findings?.paused) this.#setFindings({ paused });
     this.#pid ??= this.#seen?.pid;
     this.#prepareKernel(this.#seen?.pid);
     return this.#seen;

@@ -39,6 +39,7 @@ export function containerStateOf(inspected: unknown): ContainerState | undefined
     phase,
     health: phase === "running" ? healthOf(State.Health, Config.Healthcheck.Retries) : "none",
     ...defined({
+      isPaused: State.Status === "paused" || undefined,
       isChecked: isCheck(Config.Healthcheck.Test) || undefined,
       failedCheck: checkCode ? { exitCode: checkCode, output } : undefined,
       pid: phase === "running" ? State.Pid : undefined,

@@ -7,7 +7,7 @@ import type { ContainerEvent, ContainerPhase } from "../engine.ts";
 export const CONTAINER_PHASES: Readonly<Record<string, ContainerPhase>> = {
   created: "created",
   running: "running",
-  // Backup tools and `docker commit` pause containers. The task stays, and its clients wait.
+  // Backup tools and `docker commit` pause containers. The task stays.
   paused: "running",
   // Only after `docker update --restart`. The container has lost its first process, which ends the task.
   restarting: "running",
@@ -22,7 +22,6 @@ type Meaning<Kind> = Kind | { readonly ignored: string };
 const READS = { ignored: "it changes nothing in the container" };
 const COMMAND = { ignored: "a health check or a user runs a command beside the task's program" };
 const AFTER_DIE = { ignored: "`kill` and `die` have reported the task's end before" };
-const PAUSE = { ignored: "the task stays, whatever the Engine says about its health meanwhile" };
 const MOUNT = { ignored: "the container's own events report its start and its end" };
 const RECREATED = {
   ignored: "each task and each attached container makes sure that its networks exist",
@@ -40,8 +39,8 @@ const CONTAINER_EVENTS: Readonly<Record<string, Meaning<ContainerEvent["kind"]>>
   stop: AFTER_DIE,
   restart: AFTER_DIE,
   prune: { ignored: "each pruned container has its `destroy`" },
-  pause: PAUSE,
-  unpause: PAUSE,
+  pause: "pause",
+  unpause: "unpause",
   checkpoint: { ignored: "the program continues, or `die` reports its end" },
   rename: {
     ignored: "a task knows its container's ID, and attached containers are checked every 10 s",
