@@ -12,6 +12,7 @@ export type CauseKind =
   | "out-of-memory"
   | "unhealthy"
   | "paused"
+  | "disconnected"
   | "crash"
   | "program"
   | "file-access"

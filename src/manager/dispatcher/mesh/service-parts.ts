@@ -89,6 +89,7 @@ export function serviceParts(
       const isIngress = snapshot.get("network", network.id)?.spec.ingress;
       const [address, ...addresses6] = addresses.map(withoutPrefixLength);
       if (isIngress === undefined || address === undefined) continue;
+      if (task.status.findings?.disconnected?.includes(network.id) === true) continue;
       partIn(isIngress ? INGRESS : network.id).endpoints.push({
         taskID: task.id,
         address,

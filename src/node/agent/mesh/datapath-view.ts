@@ -138,7 +138,7 @@ export function portsWithoutAddress(
   return withoutAddress;
 }
 
-/** This node's endpoints in the managers' mesh whose link is gone. */
+/** This node's endpoints in the managers' mesh that have no link left in any network. */
 export function goneEndpoints({
   mesh,
   nodeID,
@@ -152,15 +152,16 @@ export function goneEndpoints({
       .filter(({ state }) => state === "joined")
       .map(({ vni, address }) => `${vni} ${address}`),
   );
-  const gone = new Set<string>();
+  const [gone, attached] = [new Set<string>(), new Set<string>()];
   for (const network of mesh.networks) {
     const vni = network.kind === "ingress" ? undefined : network.vni;
     for (const { taskID, state, address } of endpointsOnNode(network, self.index)) {
+      if (linked.has(`${vni} ${address}`)) attached.add(taskID);
       // A starting task has no link yet.
-      if (state !== "starting" && !linked.has(`${vni} ${address}`)) gone.add(taskID);
+      else if (state !== "starting") gone.add(taskID);
     }
   }
-  return [...gone];
+  return [...gone.difference(attached)];
 }
 
 /**

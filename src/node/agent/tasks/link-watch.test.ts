@@ -24,6 +24,10 @@ async function withNode(use: (node: FakeNode) => Promise<void>): Promise<void> {
   }
 }
 
+function disconnectedOf(node: FakeNode, taskID: string): readonly string[] | undefined {
+  return node.agent.facts.now.tasks.get(taskID)?.status.findings?.disconnected;
+}
+
 async function look(node: FakeNode): Promise<void> {
   node.clock.advance(1_000);
   await node.settle();
@@ -67,13 +71,20 @@ it("a task that ended by itself is reported as such, although its link disappear
   });
 });
 
-it("a task that the Engine has disconnected from its network fails, and its container is stopped", async () => {
+it("a task that the Engine has disconnected continues, and reports the network until it is back", async () => {
   await withNode(async (node) => {
     node.keeper.leave(addressOf("t1"));
     await node.settle();
-    assert.ok(node.reporter.lines.includes(`t1 failed: ${CUT_OFF}`));
-    assert.equal(node.phaseOf("t1"), "exited");
-    assert.equal(node.reporter.statesOf("t2").at(-1), "running");
+    assert.equal(node.reporter.statesOf("t1").at(-1), "running");
+    assert.equal(node.phaseOf("t1"), "running");
+    const networks = makeTask("t1").networksAttachments.map(({ network }) => network.id);
+    assert.deepEqual(disconnectedOf(node, "t1"), networks);
+    assert.equal(disconnectedOf(node, "t2"), undefined);
+    await node.restart();
+    assert.deepEqual(disconnectedOf(node, "t1"), networks);
+    node.keeper.join(addressOf("t1"));
+    await node.settle();
+    assert.equal(disconnectedOf(node, "t1"), undefined);
   });
 });
 
@@ -82,6 +93,7 @@ it("a task that ended by itself is reported as such, however long after its disc
     node.haveProcessesEnded = true;
     node.keeper.leave(addressOf("t1"));
     await node.wait();
+    assert.equal(disconnectedOf(node, "t1"), undefined);
     node.engine.exit("t1", 0);
     await node.settle();
     assert.equal(node.reporter.statesOf("t1").at(-1), "complete");

@@ -7,7 +7,7 @@
 import { type Clock, type Timer } from "../../../base/clock.ts";
 import type { Startable } from "../../../base/lifecycle.ts";
 import { withoutPrefixLength } from "../../../base/net/ip-address.ts";
-import type { Task } from "../../../shared/cluster/objects.ts";
+import type { NetworkAttachment, Task } from "../../../shared/cluster/objects.ts";
 import { attachedNetwork, type Mesh } from "../../../shared/mesh/mesh.ts";
 import { overlayLinkKey } from "../../datapath/index.ts";
 import type { FactsOf } from "../facts.ts";
@@ -68,12 +68,16 @@ export class LinkWatch implements Startable {
 
 /** The task's links, as the datapath names them: by an address, in overlay networks with the VNI before it. */
 export function linksOf(task: Task, mesh: Mesh | undefined): readonly string[] {
-  return task.networksAttachments.flatMap(({ network, addresses }) => {
-    const [first] = addresses;
-    if (first === undefined) return [];
-    const address = withoutPrefixLength(first);
-    if (network.overlay !== true) return address;
-    const vni = attachedNetwork(mesh, network)?.vni;
-    return vni === undefined ? [] : overlayLinkKey(vni, address);
-  });
+  return task.networksAttachments.flatMap((attachment) => linkOf(attachment, mesh) ?? []);
+}
+
+export function linkOf(
+  { network, addresses: [first] }: NetworkAttachment,
+  mesh: Mesh | undefined,
+): string | undefined {
+  if (first === undefined) return undefined;
+  const address = withoutPrefixLength(first);
+  if (network.overlay !== true) return address;
+  const vni = attachedNetwork(mesh, network)?.vni;
+  return vni === undefined ? undefined : overlayLinkKey(vni, address);
 }

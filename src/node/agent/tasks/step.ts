@@ -10,7 +10,7 @@ import type { ContainerState } from "../../engine/engine.ts";
 export const UNHEALTHY = "dockerexec: unhealthy container";
 /** For a running task without its network. It cannot get another one. */
 export const CUT_OFF =
-  "the task's network link was deleted, as by 'docker network disconnect', and a running container cannot get another";
+  "the task's network link was deleted on its host, and a running container cannot get another";
 /** For an interrupted task that has exited with 0. */
 export const STOPPED =
   "task: interrupted by a restart of its container, its Docker Engine or its host";
@@ -45,7 +45,7 @@ export interface TaskView {
   readonly hiding: boolean;
   /** The container has another first process than at the task's start. */
   readonly isRestarted: boolean;
-  /** The task's link was deleted, on the host or by the Engine. */
+  /** The task's link was deleted on the host, without the Engine. */
   readonly cutOff: boolean;
   /** Packets reach the task: it has its link and the kernel has the route, or it needs neither. */
   readonly reachable: boolean;

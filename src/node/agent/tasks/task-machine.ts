@@ -16,6 +16,7 @@ import {
   type TaskState,
   type TaskStatus,
 } from "../../../shared/cluster/objects.ts";
+import { sameValue } from "../../../shared/cluster/same-value.ts";
 import { logFieldsOf } from "../../../shared/cluster/tasks/task-names.ts";
 import type { TaskAssignment } from "../../../shared/protocol/assignment.ts";
 import type { ContainerState, Engine } from "../../engine/engine.ts";
@@ -23,7 +24,6 @@ import type { KeeperClient } from "../../keeper/protocol.ts";
 import { Backoff } from "../backoff.ts";
 import { type CopyRecorder } from "../copy-recorder.ts";
 import type { LocalTask, Readiness } from "../facts.ts";
-import { goneEndpoints } from "../mesh/datapath-view.ts";
 import type { NodePorts } from "../mesh/node-ports.ts";
 import type { SecretMask } from "../secret-mask.ts";
 import {
@@ -39,6 +39,7 @@ import {
   type ContainerPreparationComponents,
 } from "./container-preparation.ts";
 import { type EngineStop, StopSignal } from "./engine-stop.ts";
+import { disconnectedNetworks } from "./findings/disconnected-networks.ts";
 import { ListenerWatch } from "./findings/listener-watch.ts";
 import { MemoryKills } from "./findings/memory-kills.ts";
 import { OutputWatch } from "./findings/output-watch.ts";
@@ -434,6 +435,7 @@ export class TaskMachine {
     this.#ipv6.check(container);
     this.#output.check(container);
     this.problems.check(container);
+    this.noteEndpoints();
     if (container?.oomKilled === true) this.noteOutOfMemory();
     return { serving, hiding, drained };
   }
@@ -453,7 +455,7 @@ export class TaskMachine {
       isJob: this.task.jobIteration !== undefined,
       isRestarted: container?.pid !== undefined && container.pid !== this.#pid,
       // A stopping Engine removes the link before it shows the container as exited.
-      cutOff: (this.#hasLostLink() || this.isDisconnected()) && !this.#endsWithEngineOrHost(),
+      cutOff: this.#hasLostLink() && !this.#endsWithEngineOrHost(),
       reachable: this.#isReachable(),
       unhealthy: this.#status.unhealthy === true,
     };
@@ -637,18 +639,11 @@ export class TaskMachine {
     return lostLinks.size > 0 && linksOf(this.task, mesh).some((link) => lostLinks.has(link));
   }
 
-  /** Whether the program runs without one of its networks, as after `docker network disconnect`. */
-  isDisconnected(): boolean {
-    const { facts, processes } = this.#components;
-    const { mesh, endpoints, gone } = facts.now;
-    const { id, nodeID } = this.task;
-    const { pid, containerID } = this.#status.containerStatus ?? {};
-    if (!gone.includes(id) || pid === undefined || containerID === undefined) return false;
-    // The Engine also disconnects a container that has ended, and may report that end much later.
-    if (!processes.runsIn(pid, containerID)) return false;
-    if (mesh === undefined || endpoints === undefined || nodeID === undefined) return false;
-    // The last pass may be older than the container's start.
-    return goneEndpoints({ mesh, endpoints, nodeID }).includes(id);
+  /** Reports the networks that the container has left or joined again. */
+  noteEndpoints(): void {
+    const disconnected = disconnectedNetworks(this, this.#components);
+    if (!sameValue(disconnected, this.#status.findings?.disconnected))
+      this.#setFindings({ disconnected });
   }
 
   #isReachable(): boolean {

@@ -683,7 +683,7 @@ describe("a task in users' networks alone", () => {
     assert.equal(node.datapath.last?.networks[0]?.services[0]?.endpoints[0]?.state, "draining");
   });
 
-  it("fails when it is disconnected from one of them", async () => {
+  it("continues when it is disconnected from one of them", async () => {
     await node.assign(inner());
     node.keeper.join("10.0.1.5", makeOverlay().vni);
     node.agent.onMesh(lan(3, "live"));
@@ -691,7 +691,8 @@ describe("a task in users' networks alone", () => {
     assert.equal(stateNow()?.state, "running");
     node.keeper.leave("10.0.1.5");
     await node.settle();
-    assert.deepEqual([stateNow()?.state, node.phaseOf("t1")], ["failed", "exited"]);
+    assert.deepEqual([stateNow()?.state, node.phaseOf("t1")], ["running", "running"]);
+    assert.equal(stateNow()?.findings?.disconnected?.length, 1);
   });
 
   it("is stopped, once unhealthy, when managers report that no virtual IP leads to it", async () => {

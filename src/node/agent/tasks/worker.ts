@@ -76,11 +76,8 @@ export class Worker implements Startable {
     facts.watch(["lostLinks"], () => {
       for (const machine of this.#machines.values()) machine.markDirty();
     });
-    facts.watch(["gone"], () => {
-      for (const taskID of facts.now.gone) {
-        const machine = this.#machines.get(taskID);
-        if (machine?.isDisconnected() === true) machine.markDirty();
-      }
+    facts.watch(["endpoints"], () => {
+      for (const machine of this.#machines.values()) machine.noteEndpoints();
     });
   }
 

@@ -76,7 +76,7 @@ const NETWORK_EVENTS: Readonly<Record<string, Meaning<never>>> = {
     ignored: "the keeper reports the cluster's endpoints, and other networks are the user's",
   },
   disconnect: {
-    ignored: "the task fails when the keeper reports its endpoint's end",
+    ignored: "the keeper reports the endpoint's end, and the task continues",
   },
   destroy: RECREATED,
   prune: RECREATED,
