@@ -13,6 +13,7 @@ import { until } from "../../../src/lab/until.ts";
 import { FakePlugin, secretAnswer } from "../../../src/node/engine/testing/fake-plugin.ts";
 import { type RunningTask, Swarm, weft } from "../../support/swarm.ts";
 import { hasWireGuard } from "../../support/wireguard.ts";
+import { taskContainers } from "./task-containers.ts";
 
 const skip = (await labUnavailable()) ?? false;
 
@@ -41,6 +42,7 @@ describe("networks, secrets and stacks", { skip }, () => {
   describe("an attachable network, from its first container to its last", attachable);
   stacks();
   program();
+  describe("the containers of tasks", () => taskContainers(() => swarm));
   describe("a service with secrets and configs, in a custom ingress network", secrets);
 });
 
