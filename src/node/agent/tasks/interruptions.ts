@@ -2,8 +2,8 @@
 import type { Logger } from "../../../base/logger.ts";
 import type { ContainerState } from "../../engine/engine.ts";
 import type { KeeperClient, TaskSignal } from "../../keeper/protocol.ts";
+import type { EndRecord } from "./end-step.ts";
 import { isStopSignal } from "./processes.ts";
-import type { StopCause } from "./step.ts";
 
 /** The Engine gives this exit code to a container whose process it finds gone when it starts. */
 const LOST_EXIT_CODE = 255;
@@ -36,13 +36,12 @@ export class Interruptions {
     }
   }
 
-  causeOf({ taskID, containerID, exitCode, stopSignal }: ContainerState): StopCause | undefined {
-    if (exitCode === LOST_EXIT_CODE && this.#endedBefore?.has(containerID) === true)
-      return "interruption";
-    const stop = this.#signals
-      .get(taskID)
-      ?.filter((sent) => (sent.containerID ?? containerID) === containerID)
-      .find(({ signal }) => isStopSignal(signal, stopSignal));
-    return stop && (stop.isCommand ? "command" : "interruption");
+  recordOf({ taskID, containerID, exitCode, stopSignal }: ContainerState): EndRecord {
+    const isOwnStop = (sent: TaskSignal) =>
+      (sent.containerID ?? containerID) === containerID && isStopSignal(sent.signal, stopSignal);
+    return {
+      isLost: exitCode === LOST_EXIT_CODE && this.#endedBefore?.has(containerID) === true,
+      signal: this.#signals.get(taskID)?.find(isOwnStop),
+    };
   }
 }

@@ -6,6 +6,7 @@
 import { isTaskStateAtLeast, isTerminal, type TaskState } from "../../../shared/cluster/objects.ts";
 import { mustStop } from "../../../shared/protocol/assignment.ts";
 import type { ContainerState } from "../../engine/engine.ts";
+import type { StopCause } from "./end-step.ts";
 
 export const UNHEALTHY = "dockerexec: unhealthy container";
 /** For a running task without its network. It cannot get another one. */
@@ -18,16 +19,6 @@ export const DESTROYED = "dockerexec: container destroyed";
 
 /** Precedes the Engine's error. */
 export const START_FAILED = "starting container failed: ";
-
-export type StopCause =
-  /** A user has sent the stop signal, as with `docker stop`. The exit code decides, as in Docker. */
-  | "command"
-  /** The agent or a stopping Engine has sent the stop signal, or the host has lost power. */
-  | "interruption"
-  /** The agent has stopped the container because a user had started it again. */
-  | "restart"
-  /** The agent has stopped the container because its health check failed. */
-  | "failed check";
 
 export interface TaskView {
   /** The last reported state. */

@@ -38,7 +38,6 @@ import {
   ContainerPreparation,
   type ContainerPreparationComponents,
 } from "./container-preparation.ts";
-import { type EngineStop, StopSignal } from "./engine-stop.ts";
 import { disconnectedNetworks } from "./findings/disconnected-networks.ts";
 import { ListenerWatch } from "./findings/listener-watch.ts";
 import { MemoryKills } from "./findings/memory-kills.ts";
@@ -46,12 +45,12 @@ import { OutputWatch } from "./findings/output-watch.ts";
 import { ProblemWatch } from "./findings/problem-watch.ts";
 import type { TaskProbes } from "./findings/task-probes.ts";
 import { WaitWatch } from "./findings/wait-watch.ts";
-import type { Interruptions } from "./interruptions.ts";
 import { IPv6Discovery } from "./ipv6-discovery.ts";
 import { linksOf } from "./link-watch.ts";
 import { ListeningWait } from "./listening-wait.ts";
 import { isStopSignal, type TaskProcessReader } from "./processes.ts";
-import { nextStep, START_FAILED, type StopCause, type TaskStep, type TaskView } from "./step.ts";
+import { nextStep, START_FAILED, type TaskStep, type TaskView } from "./step.ts";
+import { TaskEnd, type TaskEndComponents } from "./task-end.ts";
 import {
   type FindingsChange,
   newerStatus,
@@ -72,12 +71,10 @@ const NETWORK_LOST = /\bnetwork \S+ not found|no address was asked for|was left 
 /** The first pause before a restarted container gets its stop signal again. Each further one is twice as long. */
 const SIGNAL_AGAIN_MS = 1_000;
 
-export interface TaskMachineComponents extends ContainerPreparationComponents {
+export interface TaskMachineComponents extends ContainerPreparationComponents, TaskEndComponents {
   readonly ports: NodePorts;
   readonly copies: Pick<CopyRecorder, "record">;
   readonly keeper: Pick<KeeperClient, "expectStop">;
-  readonly interruptions: Pick<Interruptions, "causeOf">;
-  readonly engineStop: Pick<EngineStop, "check" | "isStopping">;
   readonly traffic: TrafficWatch;
   readonly mask: Pick<SecretMask, "status" | "text">;
   readonly probes: TaskProbes;
@@ -117,10 +114,7 @@ export class TaskMachine {
   #mustInspect = true;
   /** Resolved and replaced with each step. */
   #changed = Promise.withResolvers<void>();
-  /** Why the agent has stopped the container. */
-  #stopCause: StopCause | undefined;
-  readonly #stopSignal: StopSignal;
-  #isHostStopping = false;
+  readonly #end: TaskEnd;
   /** When the container got its last signal of any kind. */
   #signalledAt: number | undefined;
   readonly #preparation: ContainerPreparation;
@@ -133,7 +127,7 @@ export class TaskMachine {
   readonly #wait: WaitWatch;
   readonly #stopping: TaskStop;
   /** Aborted when the machine stops. */
-  readonly #end = new AbortController();
+  readonly #lifetime = new AbortController();
   /** Aborted when a preparation has become useless, such as a pull for a task that must stop. */
   #preparing = new AbortController();
 
@@ -150,7 +144,7 @@ export class TaskMachine {
     this.#clock = clock;
     this.#log = log;
     this.#wanted = assignmentStateOf(assignment);
-    this.#stopSignal = new StopSignal(components);
+    this.#end = new TaskEnd(components, id);
     this.#status = newerStatus(status, statuses[id]);
     this.#pid = this.#status.containerStatus?.pid;
     this.#containerID = container?.containerID;
@@ -179,7 +173,7 @@ export class TaskMachine {
     const waits = {
       ...components,
       machine: this,
-      signal: this.#end.signal,
+      signal: this.#lifetime.signal,
       setStatus: (next: TaskStatus) => this.#setStatus(next),
       setFindings: (change: FindingsChange) => this.#setFindings(change),
       onOver: () => this.markDirty(),
@@ -261,8 +255,7 @@ export class TaskMachine {
   /** The container got a signal. Its source is unknown, and not every signal ends a program. */
   noteSignal(signal: string | undefined): void {
     if (signal !== undefined && isStopSignal(signal, this.#seen?.stopSignal)) {
-      if (this.#isToStop()) this.#stopCause ??= "interruption";
-      else this.#stopSignal.note();
+      this.#end.feed({ kind: "stop signal", mustStop: this.#isToStop() });
       this.noteEngine();
     }
     this.#signalledAt = this.#clock.monotonic();
@@ -276,32 +269,19 @@ export class TaskMachine {
 
   /** Reports that the task is about to end with its host. */
   interrupt(): void {
-    this.#isHostStopping = true;
+    this.#end.feed({ kind: "host stops" });
     this.#setInterrupted(true);
   }
 
   /** Reports at once that the task ends with its Engine, so that its clients wait. An inspection may need the next Engine. */
   noteEngine(): void {
-    void this.#stopSignal.judge();
-    if (this.#endsWithEngineOrHost()) this.#setInterrupted(true);
+    void this.#end.findSender();
+    if (this.#end.isWithEngineOrHost) this.#setInterrupted(true);
     else if (
       this.#failure !== undefined ||
       (this.#status.state === "running" && this.#status.interrupted)
     )
       this.markDirty();
-  }
-
-  /** An Engine that was killed sends no events, and stops its containers when it starts again. */
-  #endsWithEngineOrHost(): boolean {
-    const { isEngineStopping, engineContact, silent, engineDescription } =
-      this.#components.facts.now;
-    const cause = this.#stopCause ?? this.#stopSignal.cause;
-    if (this.#isHostStopping || (isEngineStopping && cause === "interruption")) return true;
-    return (
-      engineContact.state === "silent" &&
-      engineDescription?.keepsContainers !== true &&
-      silent.has(this.task.id)
-    );
   }
 
   #setInterrupted(interrupted: boolean): void {
@@ -316,7 +296,7 @@ export class TaskMachine {
     if (this.task.jobIteration !== undefined && pid !== undefined)
       await this.#stopping.useGrace(pid);
     if (this.#containerID === undefined || this.#status.state !== "running") return;
-    this.#stopCause ??= "interruption";
+    this.#end.feed({ kind: "agent stops" });
     await this.#engine.stop(this.#containerID, { stopGraceMs: this.#stopping.stopGraceMs });
     this.markDirty();
     await this.#loop.idle();
@@ -346,7 +326,7 @@ export class TaskMachine {
 
   /** Stops the machine and leaves the container as it is. */
   async stop(): Promise<void> {
-    this.#end.abort();
+    this.#lifetime.abort();
     this.#failure?.retry.cancel();
     this.#preparing.abort();
     this.#notify();
@@ -387,7 +367,7 @@ export class TaskMachine {
       else this.#wait.end();
     } catch (error) {
       if (error instanceof AssertionFault) throw error;
-      if (this.#end.signal.aborted) return;
+      if (this.#lifetime.signal.aborted) return;
       this.#mustInspect = true;
       const delayMs = this.#backoff.next();
       const text = messageOf(error);
@@ -406,7 +386,7 @@ export class TaskMachine {
 
   async #advance(): Promise<void> {
     let container = this.#mustInspect ? await this.#inspect() : this.#seen;
-    while (!this.#end.signal.aborted) {
+    while (!this.#lifetime.signal.aborted) {
       const waits = this.#beginWaits(container);
       const step = nextStep({ ...this.#view(container), ...waits });
       if (step.kind === "wait") return;
@@ -440,22 +420,17 @@ export class TaskMachine {
     return { serving, hiding, drained };
   }
 
-  #causeOf(container: ContainerState | undefined): StopCause | undefined {
-    const recorded = container && this.#components.interruptions.causeOf(container);
-    return this.#stopCause ?? this.#stopSignal.cause ?? recorded;
-  }
-
   #view(container: ContainerState | undefined): Omit<TaskView, keyof Waits> {
     return {
       state: this.#status.state,
       desired: this.task.desiredState,
       assigned: this.assigned,
       container,
-      stopCause: this.#causeOf(container),
+      stopCause: this.#end.causeOf(container),
       isJob: this.task.jobIteration !== undefined,
       isRestarted: container?.pid !== undefined && container.pid !== this.#pid,
       // A stopping Engine removes the link before it shows the container as exited.
-      cutOff: this.#hasLostLink() && !this.#endsWithEngineOrHost(),
+      cutOff: this.#hasLostLink() && !this.#end.isWithEngineOrHost,
       reachable: this.#isReachable(),
       unhealthy: this.#status.unhealthy === true,
     };
@@ -475,7 +450,7 @@ export class TaskMachine {
       case "start":
         return this.#orReport("failed", () => this.#start());
       case "stop":
-        this.#stopCause = step.cause ?? this.#stopCause;
+        this.#end.feed({ kind: "agent stops", cause: step.cause });
         return this.#stop();
       case "remove":
         return this.#remove();
@@ -560,11 +535,11 @@ export class TaskMachine {
     const containerID = this.#containerID;
     if (containerID === undefined) return;
     await this.#announceStop();
-    this.#stopCause ??= "interruption";
+    const isRestart = this.#end.causeOf(this.#seen) === "restart";
     const { stopGraceMs } = this.#stopping;
     const stopped = this.#engine.stop(containerID, { stopGraceMs });
     // A program that has just started may not handle its signal yet. It would run until it is killed.
-    for (let ms = SIGNAL_AGAIN_MS; this.#stopCause === "restart" && ms < stopGraceMs; ms *= 2) {
+    for (let ms = SIGNAL_AGAIN_MS; isRestart && ms < stopGraceMs; ms *= 2) {
       if (await within(this.#clock, ms, stopped)) break;
       void this.#engine.stop(containerID, { stopGraceMs }).catch(() => {});
     }
@@ -595,8 +570,8 @@ export class TaskMachine {
     const id = this.#containerID;
     this.#mustInspect = false;
     this.#seen = id === undefined ? undefined : await this.#engine.inspect(id);
-    if (this.#seen?.phase === "exited") await this.#stopSignal.judge();
-    if (this.#seen?.phase === "running" && !this.#endsWithEngineOrHost())
+    if (this.#seen?.phase === "exited") await this.#end.findSender();
+    if (this.#seen?.phase === "running" && !this.#end.isWithEngineOrHost)
       this.#setInterrupted(false);
     const imageVolume = unmountedAmong(
       this.#seen?.imageVolumes ?? [],
@@ -626,7 +601,7 @@ export class TaskMachine {
   }
 
   #willNeverStart(): boolean {
-    return this.#end.signal.aborted || !this.assigned || isTerminal(this.#status.state);
+    return this.#lifetime.signal.aborted || !this.assigned || isTerminal(this.#status.state);
   }
 
   #notify(): void {
@@ -653,7 +628,7 @@ export class TaskMachine {
 
   /** Whether a user's stop has ended the task until `docker start`, which runs the program with the task's files. */
   #awaitsStart(state: TaskState, container: ContainerState | undefined): boolean {
-    const isByUser = state === "complete" && this.#causeOf(container) === "command";
+    const isByUser = state === "complete" && this.#end.causeOf(container) === "command";
     return isByUser && this.task.spec.restartPolicy?.condition === "on-failure";
   }
 
@@ -689,7 +664,8 @@ export class TaskMachine {
     else if (isTerminal(state)) this.#releaseResources();
     if (isTerminal(state) && container !== undefined)
       void this.#components.files.leavePlaceholders(this.task);
-    const wasSignalled = this.#signalledAt !== undefined || this.#stopCause === "failed check";
+    const wasSignalled =
+      this.#signalledAt !== undefined || this.#end.causeOf(container) === "failed check";
     const isKilled = state === "failed" && this.#memoryKills.explains(container, wasSignalled);
     const found = {
       ...(state === "running" && this.#listeners.findings),
