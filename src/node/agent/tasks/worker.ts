@@ -77,7 +77,7 @@ export class Worker implements Startable {
       for (const machine of this.#machines.values()) machine.markDirty();
     });
     facts.watch(["endpoints"], () => {
-      for (const machine of this.#machines.values()) machine.noteEndpoints();
+      for (const machine of this.#machines.values()) machine.watches.checkNetworks();
     });
   }
 
@@ -111,9 +111,9 @@ export class Worker implements Startable {
 
   /** This node has refused a request of the process, because it is no manager. */
   noteRefusal(pid: number): void {
-    for (const { task, containerID, problems } of this.#machines.values()) {
+    for (const { task, containerID, watches } of this.#machines.values()) {
       if (containerID === undefined || task.spec.containerSpec.mounts === undefined) continue;
-      if (this.#components.processes.runsIn(pid, containerID)) problems.noteRefusal();
+      if (this.#components.processes.runsIn(pid, containerID)) watches.problems.noteRefusal();
     }
   }
 
@@ -237,7 +237,7 @@ export class Worker implements Startable {
     const machine = this.#machines.get(taskID);
     if (machine?.containerID !== containerID) return;
     if (kind === "signal") machine.noteSignal(signal);
-    else if (kind === "oom") machine.noteOutOfMemory();
+    else if (kind === "oom") machine.watches.noteOutOfMemory();
     else machine.markDirty();
   }
 

@@ -6,7 +6,7 @@ import type { FactReader, LocalTask } from "../../facts.ts";
 import { linkOf } from "../link-watch.ts";
 import type { TaskProcessReader } from "../processes.ts";
 
-interface Sources {
+export interface DisconnectionSources {
   readonly facts: FactReader;
   readonly processes: Pick<TaskProcessReader, "runsIn">;
 }
@@ -14,7 +14,7 @@ interface Sources {
 /** The networks' IDs. Undefined if there are none. */
 export function disconnectedNetworks(
   { task, status }: Pick<LocalTask, "task" | "status">,
-  { facts, processes }: Sources,
+  { facts, processes }: DisconnectionSources,
 ): readonly string[] | undefined {
   const { mesh, endpoints } = facts.now;
   const { pid, containerID } = status.containerStatus ?? {};
