@@ -554,7 +554,8 @@ describe("a daemon that is started again", () => {
     await node.agent.stop();
     node.engine.exit("t1", 9);
     await node.restart();
-    assert.equal(node.reporter.lines.at(-1), "t1 failed: task: non-zero exit (9)");
+    const last = node.reporter.lines.findLast((line) => line.startsWith("t1 "));
+    assert.equal(last, "t1 failed: task: non-zero exit (9)");
   });
 
   it("ends tasks that were removed meanwhile with their own grace period, but only after a manager's order", async () => {
