@@ -150,6 +150,28 @@ for (const [what, end, spread] of [
   });
 }
 
+test("with leave, a replica runs with a warning while a dead node has not reported", async () => {
+  await using cluster = await restarted();
+  await setPolicy(cluster, "leave");
+  await report(cluster, "n1", written("a", 1));
+  await cluster.changeNode("n2", { state: "down" });
+  assert.match(outcome(cluster).join(), /^n1:1,.* n2 has not reported on volume data/);
+  await cluster.store.update((tx) => forgetCopies(tx, "data", new Set(["n2"])));
+  assert.deepEqual(outcome(cluster), ["n1:1"]);
+});
+
+test("a scheduled job does not wait for the report of a dead node", async () => {
+  await using cluster = await restarted();
+  await report(cluster, "n1", written("a", 1));
+  await cluster.changeNode("n2", { state: "down" });
+  const mode = { replicatedJob: { maxConcurrent: 1, totalCompletions: 1 } };
+  await deploy(cluster, "backup", { mode, labels: { "weft.schedule": "* * * * *" } }, [
+    { type: "volume", source: "dumps", target: "/dumps" },
+  ]);
+  await cluster.advance(60_000);
+  assert.equal(cluster.spread("backup"), "n1:1");
+});
+
 test("a node of 0.6.0 takes a replica by its assignments, and proves no copy stale", async () => {
   await using cluster = await restarted();
   await report(cluster, "n1", written("a", 1));

@@ -27,7 +27,7 @@ import { withUnknownCopies } from "./plan-claims.ts";
 import { callReaders } from "./spare-copies.ts";
 import { recordOn } from "./stored-records.ts";
 import { exempt, isWaived } from "./unreported-nodes.ts";
-import { claimOn, putClaims, withLeft } from "./volume-claim-writes.ts";
+import { acceptLoss, claimOn, putClaims, withLeft } from "./volume-claim-writes.ts";
 import {
   claimKeyOf,
   claimsOn,
@@ -205,6 +205,7 @@ function supersedeOlderCopies(tx: Transaction, volume: string, node: Node): void
     const target = recordOn(to, volume);
     const isGivenUp = target?.loss === "accepted" || spareStateOf(to, volume) === "forgotten";
     if (isGivenUp || markOf(tx, volume, from) || markOf(tx, volume, to)) continue;
+    if (hasVolume(from, volume) === false) acceptLoss(tx, volume, from.id);
     if (copyOn(tx, volume, from.id) === undefined) continue;
     supersedeCopy(tx, volume, {
       id: `${from.id} ${to.id}`,

@@ -12,7 +12,7 @@ import { mountedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts"
 import { findCluster } from "../store/queries/finders.ts";
 import type { Snapshot, Transaction } from "../store/store.ts";
 import { isSameHost } from "./rejoined-hosts.ts";
-import { acceptLoss, putClaims, withLeft } from "./volume-claim-writes.ts";
+import { putClaims, withLeft } from "./volume-claim-writes.ts";
 import { claimantOf, hasClaimOn, placedClaims } from "./volume-claims.ts";
 
 export function volumeMoves(snapshot: Snapshot): readonly VolumeMove[] {
@@ -72,7 +72,6 @@ export function supersedeCopy(
         : each,
     ),
   );
-  acceptLoss(tx, volume, from.nodeID);
 }
 
 /** The unusable copy that keeps the task from this node. */

@@ -12,7 +12,7 @@ import type { Snapshot } from "../store/store.ts";
 import { type Copy, copiesOf, copyOn } from "./copies.ts";
 import { type NewUsers, type Rank, rankedNodes } from "./copy-ranking.ts";
 import { freezeOf } from "./move-marks.ts";
-import { unreportedNodesFor } from "./unreported-nodes.ts";
+import { awaitedNodesFor } from "./unreported-nodes.ts";
 import { claimKeyOf, claimKeysOn, claimsMadeBy, hasClaimOn, locationOf } from "./volume-claims.ts";
 import { volumePolicyOf } from "./volume-policy.ts";
 
@@ -39,7 +39,7 @@ export function placeOf(snapshot: Snapshot, task: Task, newUsers?: NewUsers): Ta
   if (followedVolumesOf(task).length === 0) return FREE;
   const policy = volumePolicyOf(snapshot, task.serviceAnnotations.labels);
   for (const { name: volume, isWritten } of followedVolumesOf(task)) {
-    const [node] = isWritten ? unreportedNodesFor(snapshot, task, volume) : [];
+    const [node] = isWritten ? awaitedNodesFor(snapshot, task, volume) : [];
     // The wait for the node with the claimed copy has its own advice.
     if (node === undefined || homesOf(snapshot, task).some((home) => home.unreported)) continue;
     const copy: Copy = {

@@ -1,4 +1,6 @@
 /** A manager that starts alone may have an old store. Writers that stay then wait for the nodes' reports. */
+
+import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
 import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
 import type { Exemption, Node, Task } from "../../shared/cluster/objects.ts";
@@ -13,9 +15,7 @@ export function unreportedNodesFor(
   task: Task,
   volume: string,
 ): readonly Node[] {
-  const { name, labels } = task.serviceAnnotations;
-  const policy = volumePolicyOf(snapshot, labels);
-  if (policy === "leave") return [];
+  const { name } = task.serviceAnnotations;
   const isHeldElsewhere = (each: Exemption) =>
     each.volume === volume && (each.service !== name || each.slot === task.slot);
   return snapshot.list("node").filter((node) => {
@@ -24,9 +24,19 @@ export function unreportedNodesFor(
     const { kind } = nodeStateOf(node);
     if (kind === "left" || laterNodeOf(snapshot, node) !== undefined) return false;
     // The node that holds the replica may have returned to a snapshot together with the store.
-    if (kind === "reconnecting") return true;
-    return policy === "stay" && !node.unreported.exemptions.some(isHeldElsewhere);
+    return node.status.state !== "down" || !node.unreported.exemptions.some(isHeldElsewhere);
   });
+}
+
+/** The unreported nodes for which the task waits. A dead node must not stop a nightly backup. */
+export function awaitedNodesFor(snapshot: Snapshot, task: Task, volume: string): readonly Node[] {
+  const { labels } = task.serviceAnnotations;
+  const policy = volumePolicyOf(snapshot, labels);
+  if (policy === "leave") return [];
+  const isEndless = policy === "stay" && !LABELS.schedule.isSet(labels);
+  return unreportedNodesFor(snapshot, task, volume).filter(
+    (node) => isEndless || nodeStateOf(node).kind === "reconnecting",
+  );
 }
 
 /** Whether a user has chosen to continue without the node's report on the volume. */

@@ -1,5 +1,7 @@
 /** The copies that have writes of a service, or may have, and that none of its replicas claims. */
 import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
+import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
+import { type Task } from "../../../shared/cluster/objects.ts";
 import { isSameWriter, writerOf } from "../../../shared/cluster/volumes/copy-records.ts";
 import {
   followsVolumes,
@@ -8,16 +10,20 @@ import {
 } from "../../../shared/cluster/volumes/local-volumes.ts";
 import { type Copy, copiesOf } from "../../local-volumes/copies.ts";
 import { openLossesOn, recordOn } from "../../local-volumes/stored-records.ts";
+import { unreportedNodesFor } from "../../local-volumes/unreported-nodes.ts";
 import { isCopyInUse } from "../../local-volumes/volume-choices.ts";
 import {
   claimantsIn,
+  claimsMadeBy,
+  claimsOn,
   hasReplica,
   locationOf,
   serviceOf,
 } from "../../local-volumes/volume-claims.ts";
+import { type Snapshot } from "../../store/store.ts";
 import { type Cause, cause } from "../cause.ts";
-import type { Subject } from "../subject.ts";
-import { someOf } from "../words.ts";
+import type { Subject, TaskCause } from "../subject.ts";
+import { namesOf, someOf } from "../words.ts";
 import { choiceOf } from "./volume-exits.ts";
 
 /** A copy with writes is a problem. That of an added replica is a remark, as is one without a known writer. */
@@ -90,4 +96,28 @@ export function lostCopies({ snapshot, service, wanted }: Subject): readonly Cau
       });
     }),
   );
+}
+
+/** A replica runs, although a silent node may have newer data. */
+export function withoutReport(snapshot: Snapshot, task: Task): TaskCause | undefined {
+  if (task.status.state !== "running") return undefined;
+  for (const { volume } of claimsMadeBy(task)) {
+    // The task's own node may still confirm it.
+    const own = snapshot.get("node", task.nodeID ?? "");
+    if (own === undefined || own.unreported !== undefined || !claimsOn(own).has(volume)) continue;
+    const nodes = unreportedNodesFor(snapshot, task, volume).filter(
+      (node) => nodeStateOf(node).kind !== "reconnecting",
+    );
+    if (nodes.length === 0) continue;
+    const choices = nodes.map((node) =>
+      choiceOf(snapshot, "forget", { volume, place: locationOf(node) }),
+    );
+    return {
+      kind: "data-elsewhere",
+      severity: "warning",
+      problem: `the task may run without its data: ${namesOf(nodes)} has not reported on volume ${volume} since the manager's start`,
+      fix: `Start ${namesOf(nodes)}, or run 'weft doctor' there. To continue with the present copy, run ${choices.join(" and ")}.`,
+    };
+  }
+  return undefined;
 }

@@ -29,7 +29,7 @@ import { type Copy, divergedCopiesOf } from "../../local-volumes/copies.ts";
 import { dataElsewhere } from "../../local-volumes/data-elsewhere.ts";
 import { namesakesOf } from "../../local-volumes/rejoined-hosts.ts";
 import { homesOf, placeOf, type TaskPlace } from "../../local-volumes/task-place.ts";
-import { unreportedNodesFor } from "../../local-volumes/unreported-nodes.ts";
+import { awaitedNodesFor } from "../../local-volumes/unreported-nodes.ts";
 import {
   claimantOf,
   claimantsIn,
@@ -49,7 +49,7 @@ import { returnOrRemovalFix } from "../nodes/node-causes.ts";
 import { removalFix } from "../nodes/node-removal.ts";
 import { merged, nodeOf, type Subject, type TaskCause } from "../subject.ts";
 import { namesOf, nodeName, slotName, someOf } from "../words.ts";
-import { lostCopies, unusedCopies } from "./unused-copies.ts";
+import { lostCopies, unusedCopies, withoutReport } from "./unused-copies.ts";
 import {
   awaitedCopiesOf,
   choiceOf,
@@ -65,7 +65,8 @@ export function volumeCauses(subject: Subject): readonly Cause[] {
     (task) =>
       awaitingPlace(snapshot, task) ??
       withoutData(snapshot, task) ??
-      awaitingWriter(snapshot, task),
+      awaitingWriter(snapshot, task) ??
+      withoutReport(snapshot, task),
   );
   return [...ofTasks, ...unnamedCopies(subject), ...unusedCopies(subject), ...lostCopies(subject)];
 }
@@ -81,7 +82,7 @@ function awaitingPlace(snapshot: Snapshot, task: Task): TaskCause | undefined {
 
 function awaitingReport(snapshot: Snapshot, task: Task, { volume }: Copy): TaskCause | undefined {
   if (task.status.state !== "pending") return undefined;
-  const names = namesOf(unreportedNodesFor(snapshot, task, volume));
+  const names = namesOf(awaitedNodesFor(snapshot, task, volume));
   const [home] = homesOf(snapshot, task).map(locationOf);
   const wayOut =
     home === undefined
