@@ -4,6 +4,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { REPOSITORY } from "../../../src/lab/directories.ts";
 import { COMPOSE, DEBIAN_CLI } from "../../../src/lab/docker-clis.ts";
+import { Host } from "../../../src/lab/host.ts";
 import type { Lab } from "../../../src/lab/lab.ts";
 import { traced } from "../../../src/lab/trace.ts";
 import { until } from "../../../src/lab/until.ts";
@@ -95,6 +96,12 @@ export class Guide {
       (each) => each.name === (this.#options.machines?.[name] ?? name),
     );
     assert.ok(machine, `the lab has no machine ${name}`);
+    // Lab hosts have no systemd.
+    const verb = /^systemctl (start|stop) weft$/.exec(text)?.[1];
+    if (verb !== undefined && machine instanceof Host) {
+      await (verb === "start" ? machine.startUnit() : machine.stopUnit());
+      return true;
+    }
     // `weft setup` installs this CLI, and it is the oldest one that readers have.
     const script = [
       `mkdir -p ${this.directory}; cd ${this.directory}; exec 2>&1`,
