@@ -193,6 +193,15 @@ export const SEARCHES: readonly Search[] = [
     fault: /^seed \d+ fails .*/m,
   },
   {
+    name: "rows",
+    share: 1,
+    minutes: { min: 0.2, max: 10 },
+    cases: newSeed,
+    usage: ["SEED"],
+    argv: (words) => ["node", "test/sim/rows/main.ts", ...words],
+    fault: /^seed \d+ fails .*/m,
+  },
+  {
     name: "triples",
     share: 2,
     minutes: { min: 0.2, max: 10 },

@@ -1,0 +1,33 @@
+import "../cluster/platform/install.ts";
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { replayLine } from "../../runs/replay-line.ts";
+
+// The product has to load after the platform.
+const { play } = await import("./play.ts");
+const { failureText } = await import("../cluster/report.ts");
+
+const SEEDS = 12;
+const ON_N2 = "drain:n1 drain:n3 deploy activate:n1 activate:n3";
+
+/** Reduced failures. A seed draws other steps when the list of actions changes. */
+const MISTAKES = {
+  "a renamed service": "stay replicated deploy rename reboot:n1 deploy-prune",
+  "scaling up and down in a drain": `stay replicated ${ON_N2} drain:n2 scale-2 scale-1 activate:n2`,
+  "a manager from a snapshot": `stay replicated ${ON_N2} snapshot move:n3 revert:n1`,
+  "a backup that is older than the service": `stay replicated backup ${ON_N2} restore-deploy wait start:n2`,
+  "a global service's missing disk": "stay global deploy unmount:n2 mount:n2",
+};
+
+async function pass(seed: number, words?: readonly string[]): Promise<void> {
+  const played = await play(seed, words);
+  if (played.error !== undefined)
+    assert.fail(`${failureText(played)}\n${replayLine(["rows", seed, ...played.words])}`);
+  assert.ok(played.counts.has("rows"), "the database has never run");
+}
+
+for (const [mistake, words] of Object.entries(MISTAKES))
+  test(`${mistake} hides no row`, () => pass(1, words.split(" ")));
+
+for (let seed = 1; seed <= SEEDS; seed++)
+  test(`the operator of seed ${seed} loses no row unnoticed`, () => pass(seed));
