@@ -25,7 +25,8 @@ export async function keepWriting(site: Site): Promise<never> {
 }
 
 function commit(site: Site, host: SiteHost, program: Program): void {
-  const row = Symbol();
+  const hasMainRows = [...host.rows].some((row) => site.owed.has(row) && !row.isOfAddedReplica);
+  const row = { isOfAddedReplica: site.hasGrown && !hasMainRows };
   host.rows.add(row);
   if (!site.abandoned.has(program)) site.owed.add(row);
   site.cluster.count("rows");
@@ -40,8 +41,18 @@ export async function judge(site: Site): Promise<void> {
   }
 }
 
+/** Resolves with the number of replicas that the user wants. */
+export async function noteReplicas(site: Site): Promise<number> {
+  const replicas = (await site.services()).map(({ Mode }) => Mode.Replicated?.Replicas ?? 0);
+  const wanted = Math.max(0, ...replicas);
+  const running = site.hosts.flatMap(({ databases }) => databases).length;
+  site.hasGrown = wanted > 1 || (site.hasGrown && running > 1);
+  if (wanted < 2) site.giveUp((row) => row.isOfAddedReplica);
+  return wanted;
+}
+
 async function breach(site: Site): Promise<string | undefined> {
-  const isWanted = (await site.services()).some(({ Mode }) => (Mode.Replicated?.Replicas ?? 0) > 0);
+  const isWanted = (await noteReplicas(site)) > 0;
   const serving = await servingHosts(site);
   const { Services } = await site.ask<WhyAnswer>("GET", "/weft/why");
   const problems = Services.flatMap(({ Causes }) => Causes.map((it) => `${it.Problem}. ${it.Fix}`));

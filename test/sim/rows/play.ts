@@ -9,7 +9,7 @@ import { chance, fork, pick, pickByWeight } from "../cluster/world/chance.ts";
 import type { Action, Actions } from "./action.ts";
 import { COMMANDS, choosePolicy } from "./commands.ts";
 import { HOST_WORK } from "./host-work.ts";
-import { judge, keepWriting } from "./judge.ts";
+import { judge, keepWriting, noteReplicas } from "./judge.ts";
 import { MODES, POLICIES, type Setting, Site } from "./site.ts";
 
 const DRAWN_STEPS = 14;
@@ -71,6 +71,7 @@ async function take(site: Site, step: string): Promise<void> {
   if (action.isPossible?.(site, host) === false) return cluster.note(`${step} is impossible`);
   cluster.note(`STEP ${step}`);
   await attempt(cluster, async () => void (await action.run(site, host)));
+  await noteReplicas(site);
   await cluster.world.sleep(STEP_MS);
   await judge(site);
 }

@@ -17,8 +17,10 @@ export interface Setting {
   readonly mode: (typeof MODES)[number];
 }
 
-/** A row has no content, only an identity. */
-export type Row = symbol;
+export interface Row {
+  /** The row belongs to a second replica. A user who shrinks the service gives it up. */
+  readonly isOfAddedReplica: boolean;
+}
 
 /** The Engine's data root at one moment. */
 export interface DataDisk {
@@ -73,6 +75,8 @@ export class Site {
   readonly file = { stack: "shop", service: "db" };
   /** Gives the manager's host the files of the last backup. */
   backup: (() => void) | undefined;
+  /** Whether a second replica may run. */
+  hasGrown = false;
   /** The acknowledged rows that the user has not given up. */
   readonly owed = new Set<Row>();
   /** Programs on a copy that the user has given up. Their last rows are given up with it. */
