@@ -54,12 +54,15 @@ export async function noteReplicas(site: Site): Promise<number> {
 async function breach(site: Site): Promise<string | undefined> {
   const isWanted = (await noteReplicas(site)) > 0;
   const serving = await servingHosts(site);
-  const { Services } = await site.ask<WhyAnswer>("GET", "/weft/why");
+  const { Services, Nodes } = await site.ask<WhyAnswer>("GET", "/weft/why");
   const problems = Services.flatMap(({ Causes }) => Causes.map((it) => `${it.Problem}. ${it.Fix}`));
   const why = problems.join(" | ") || "no problem";
   // No client gets a wrong answer then, and the obstacle need not be the volume.
-  if (serving.length === 0)
-    return isWanted && problems.length === 0 ? "silent wait: no copy serves" : undefined;
+  if (serving.length === 0) {
+    const namesHolder = Nodes.some(({ Hostname }) => site.host(Hostname).rows.size > 0);
+    const isSilent = isWanted && problems.length === 0 && !namesHolder;
+    return isSilent ? "silent wait: no copy serves" : undefined;
+  }
   const named = new Set(
     problems
       .filter((text) => text.includes(VOLUME))
