@@ -1,5 +1,5 @@
 /** Reports this node's state to its session: the whole state to a new one, then each change. */
-import { isTerminal, type TaskStatus } from "../../shared/cluster/objects.ts";
+import { isTaskStateAtLeast, isTerminal, type TaskStatus } from "../../shared/cluster/objects.ts";
 import type { SessionReporter, TaskAssignment } from "../../shared/protocol/assignment.ts";
 import type { FactReader, NodeFacts } from "./facts.ts";
 import { seenByOthers } from "./tasks/task-status.ts";
@@ -45,7 +45,7 @@ export class SessionReports {
     this.#reporter = undefined;
   }
 
-  /** A manager that was restored from a backup may not know the end of a task, and would count on it for ever. */
+  /** A manager from a backup or a snapshot may not know that a task has started or ended. */
   #onAssigned(): void {
     const { assigned, tasks } = this.#facts.now;
     const before = this.#assigned;
@@ -53,9 +53,9 @@ export class SessionReports {
     for (const assignment of assigned.tasks) {
       const { id, status } = assignment.task;
       const local = tasks.get(id)?.status;
-      const isUnknownEnd =
-        local !== undefined && isTerminal(local.state) && !isTerminal(status.state);
-      if (isUnknownEnd && !before.has(assignment)) this.#report(id, local);
+      if (local === undefined || !isTaskStateAtLeast(local.state, "starting")) continue;
+      const isBehind = !isTerminal(status.state) && !isTaskStateAtLeast(status.state, local.state);
+      if (isBehind && !before.has(assignment)) this.#report(id, local);
     }
   }
 

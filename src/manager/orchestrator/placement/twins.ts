@@ -5,7 +5,13 @@
 
 import { onceForEach } from "../../../base/data/memo.ts";
 import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
-import type { Mount, Service, Task, TaskSpec } from "../../../shared/cluster/objects.ts";
+import {
+  isTaskStateAtLeast,
+  type Mount,
+  type Service,
+  type Task,
+  type TaskSpec,
+} from "../../../shared/cluster/objects.ts";
 import { hasEnded, isInPhase } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   isLocalVolume,
@@ -25,7 +31,8 @@ export interface Twin {
 export function awaitsTwin(snapshot: Snapshot, task: Task): boolean {
   const service = guardedServiceOf(snapshot, task);
   if (service === undefined) return false;
-  if (task.status.state === "ready") return twinBefore(snapshot, task) !== undefined;
+  if (isTaskStateAtLeast(task.status.state, "ready"))
+    return twinBefore(snapshot, task) !== undefined;
   const isRival = (other: Service) => other.id !== service.id && !isSharing(service, other);
   return (
     twinServicesOf(snapshot, task.spec).some(isRival) || twinBefore(snapshot, task) !== undefined
@@ -47,7 +54,7 @@ export function twinBefore(snapshot: Snapshot, task: Task): Twin | undefined {
     .filter(({ spec }) => meetsExpressions(spec.placement?.constraints, node));
   for (const other of [...snapshot.tasksOfNode(node.id), ...expected]) {
     const volume = other.serviceID === service.id ? undefined : twinVolumeOf(task, other);
-    if (volume !== undefined && comesFirst(snapshot, other, service))
+    if (volume !== undefined && comesFirst(snapshot, other, task, service))
       return { task: other, volume };
   }
   return undefined;
@@ -70,18 +77,24 @@ export function twinServicesOf(snapshot: Snapshot, spec: TaskSpec): readonly Ser
 }
 
 function guardedServiceOf(snapshot: Snapshot, task: Task): Service | undefined {
-  if (usesOf(task.spec).length === 0 || !isInPhase(task, "pending", "starting")) return undefined;
+  if (usesOf(task.spec).length === 0) return undefined;
   const service = snapshot.get("service", task.serviceID);
   return service && staysWithVolumes(snapshot, service.spec.labels) ? service : undefined;
 }
 
-function comesFirst(snapshot: Snapshot, task: Task, service: Service): boolean {
-  const twin = snapshot.get("service", task.serviceID);
-  if (twin === undefined) return !hasEnded(task);
+function comesFirst(snapshot: Snapshot, other: Task, own: Task, service: Service): boolean {
+  const twin = snapshot.get("service", other.serviceID);
+  if (twin === undefined) return !hasEnded(other);
   if (isSharing(service, twin)) return false;
-  if (task.desiredState === "ready" && !hasEnded(task)) return isOlder(twin, service);
+  if (other.desiredState === "ready" && !hasStarted(other))
+    return !hasStarted(own) && isOlder(twin, service);
   // A task that has just failed is about to get a successor.
-  return !hasEnded(task) || (isInPhase(task, "exited") && task.jobIteration === undefined);
+  return !hasEnded(other) || (isInPhase(other, "exited") && other.jobIteration === undefined);
+}
+
+/** A store from a snapshot may lack the order on which the task has started. */
+function hasStarted({ status }: Task): boolean {
+  return isTaskStateAtLeast(status.state, "starting");
 }
 
 function isOlder(one: Service, other: Service): boolean {
@@ -98,7 +111,7 @@ function runTogether(snapshot: Snapshot, one: Service, other: Service): boolean 
   const copiesOf = ({ id }: Service) =>
     snapshot
       .tasksOfService(id)
-      .filter((task) => isInPhase(task, "running"))
+      .filter((task) => task.desiredState === "running" && isInPhase(task, "running"))
       .flatMap((task) => writtenVolumesOf(task).map((volume) => `${task.nodeID} ${volume}`));
   return !new Set(copiesOf(one)).isDisjointFrom(new Set(copiesOf(other)));
 }
