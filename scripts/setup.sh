@@ -44,7 +44,8 @@ grep -qs "^VERSION_CODENAME=bookworm$" /etc/os-release ||
     /usr/x86_64-linux-gnu/include/dlfcn.h:libc6-dev-amd64-cross /usr/aarch64-linux-gnu/include/dlfcn.h:libc6-dev-arm64-cross"
 slow="sshd:openssh-server ssh:openssh-client ansible-playbook:ansible prometheus:prometheus
   keepalived:keepalived chromium:chromium promtool:promtool|prometheus h2load:nghttp2-client serf:serf npm:npm
-  pg_ctlcluster:postgresql restic:restic setfattr:attr setfacl:acl setcap:libcap2-bin lego:lego knotd:knot"
+  pg_ctlcluster:postgresql restic:restic setfattr:attr setfacl:acl setcap:libcap2-bin lego:lego knotd:knot
+  caddy:caddy"
 soak="pg_ctlcluster:postgresql restic:restic"
 programs="pg_ctlcluster:postgresql etcdctl:etcd-client redis-server:redis-server mosquitto:mosquitto
   mosquitto_pub:mosquitto-clients memcached:memcached beanstalkd:beanstalkd"

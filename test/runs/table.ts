@@ -67,7 +67,7 @@ export const KERNEL_FILES = ["netns", "netns/slow", "netns/extended", "kernel"]
   .flatMap((folder) => globSync(`test/${folder}/*.test.ts`).sort())
   // These test other programs, which work alike on all kernels.
   .filter(
-    (file) => !/\/(acme-issuer|compiled-programs|gossip-serf|nginx|proxy-releases)\./.test(file),
+    (file) => !/\/(acme-[a-z-]+|compiled-programs|gossip-serf|nginx|proxy-releases)\./.test(file),
   );
 
 /** These load the rules and programs that a kernel may refuse, or need modules that CI's kernel may lack. */

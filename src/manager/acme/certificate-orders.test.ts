@@ -281,6 +281,39 @@ test("the Retry-After of an unavailable issuer holds for all names, and the orde
   assert.equal(issuer.ordersOf(SHOP).length, 1);
 });
 
+test("a day's hint for polling delays neither a quick order, nor the retry of a slow one", async (t) => {
+  const { issuer, pass, deploy, enable, record } = await running(t);
+  const stall = { kind: "waiting", retryAfterMs: DAY_MS, problem: "no answer" } as const;
+  issuer.stall = stall;
+  await pass(1_000);
+  issuer.stall = undefined;
+  await pass(20_000);
+  assert.notEqual(record()?.issued, undefined);
+
+  issuer.stall = stall;
+  await deploy("slow.test");
+  await pass(2 * MINUTE_MS);
+  assert.match(record("slow.test")?.attempt?.failure?.detail ?? "", /no answer$/);
+  issuer.stall = undefined;
+  await enable({ round: "next" });
+  await pass(5_000);
+  assert.notEqual(record("slow.test")?.issued, undefined);
+  assert.equal(issuer.ordersOf("slow.test").length, 1);
+});
+
+test("the Retry-After of a refused poll is no hint, and delays the order", async (t) => {
+  const { issuer, pass, record } = await running(t);
+  await pass(0);
+  issuer.onRequest = () => {
+    issuer.onRequest = () => {};
+    throw new IssuerError("refused", "later", HOUR_MS);
+  };
+  await pass(59 * MINUTE_MS);
+  assert.equal(record()?.issued, undefined);
+  await pass(2 * MINUTE_MS);
+  assert.notEqual(record()?.issued, undefined);
+});
+
 test("another issuer replaces each certificate, and the old one serves until then", async (t) => {
   const { issuer, pass, enable, record } = await running(t);
   await pass(MINUTE_MS);

@@ -169,7 +169,37 @@ test("a challenge is started once, and its end does not fail the next leader's s
   assert.deepEqual(await next.advance("a.test", order, signal), { kind: "waiting" });
 });
 
-test("only an order that the issuer calls invalid has failed for good", async () => {
+test("a failed challenge ends a pending order, unless the issuer tries again", async () => {
+  const error = { detail: "no answer" };
+  const failed = "failed: no answer";
+  for (const [status, challenge, expected] of [
+    ["pending", { status: "invalid", error }, [failed, failed]],
+    ["invalid", { status: "invalid", error }, [failed, failed]],
+    // The error may be from an earlier order with the same authorization.
+    ["pending", { status: "pending", error }, ["waits", failed]],
+    ["pending", { status: "processing", error }, ["no answer", "no answer"]],
+    ["valid", { status: "valid", error }, ["waits", "waits"]],
+    ["pending", { status: "invalid" }, ["failed: the challenge has failed"]],
+    ["expired", { status: "pending" }, ["failed: the challenge has failed"]],
+  ] as const) {
+    const path = `/${status}-${challenge.status}`;
+    const challenges = [{ type: "http-01", url: `${base}/start`, ...challenge }];
+    answers.set(path, () => ({ status: "pending", authorizations: [`${base}/authorization`] }));
+    answers.set("/authorization", () => ({ status, challenges }));
+    answers.set("/start", () => ({}));
+    for (const outcome of expected) {
+      const seen = await issuer
+        .advance("a.test", { url: base + path, key, thumbprint: "" }, signal)
+        .then(
+          (step) => step.kind === "waiting" && (step.problem ?? "waits"),
+          (thrown: unknown) => thrown instanceof FailedOrderError && `failed: ${thrown.message}`,
+        );
+      assert.equal(seen, outcome, path);
+    }
+  }
+});
+
+test("an unusable answer leaves the order open, and the status invalid ends it", async () => {
   const order = { url: `${base}/late`, key, thumbprint: "" };
   for (const [statusCode, body, hasFailed] of [
     [404, {}, false],

@@ -31,6 +31,8 @@ const directorySchema = v.object({
 const time = v.pipe(v.string(), v.transform(Date.parse), v.finite());
 const renewalSchema = v.object({ suggestedWindow: v.object({ start: time, end: time }) });
 
+type Challenge = acme.Authorization["challenges"][number];
+
 /** With the parts that the library's types leave out. */
 interface Client extends acme.Client {
   readonly http: { getDirectory(): Promise<unknown> };
@@ -107,13 +109,14 @@ export class HttpIssuer implements Issuer {
       if (order.status !== "pending") this.#started.delete(url);
       if (order.status === "valid") return { kind: "issued", chain: await this.#download(order) };
       if (order.status === "invalid") throw await this.#failureOf(order);
-      if (order.status === "pending") await this.#authorize(order);
+      let problem: string | undefined;
+      if (order.status === "pending") problem = await this.#authorize(order);
       else if (order.status === "ready") {
         const [, request] = await acme.crypto.createCsr({ altNames: [host] }, key);
         await client.finalizeOrder(order, request);
       } else if (order.status !== "processing")
         throw new IssuerError("refused", "its answer is no order");
-      return { kind: "waiting", ...defined({ retryAfterMs: exchange.retryAfterMs }) };
+      return { kind: "waiting", ...defined({ retryAfterMs: exchange.retryAfterMs, problem }) };
     });
   }
 
@@ -170,20 +173,37 @@ export class HttpIssuer implements Issuer {
     throw new IssuerError("refused", "its answer is no certificate");
   }
 
-  async #authorize(order: acme.Order): Promise<void> {
-    if (this.#started.has(order.url)) return;
-    for (const { status, challenges } of await this.#client.getAuthorizations(order)) {
-      if (status !== "pending") continue;
-      const challenge = challenges.find(({ type }) => type === "http-01");
-      if (challenge === undefined)
-        throw new FailedOrderError("refused", "it offers no challenge of the type http-01");
-      if (challenge.status !== "pending") continue;
-      await this.#client.completeChallenge(challenge).catch(async (error: unknown) => {
-        // The previous leader may have started it, and it has just ended.
-        if (!isRefusal(error) || (await this.#client.getOrder(order)).status === "pending")
-          throw error;
-      });
+  /**
+   * Starts the challenge, and watches it, because step-ca leaves an order pending after a failed one. Resolves with the
+   * last error of a challenge that the issuer repeats by itself (RFC 8555 §8.2).
+   */
+  async #authorize(order: acme.Order): Promise<string | undefined> {
+    const authorizations = await this.#client.getAuthorizations(order);
+    const open = authorizations.find(({ status }) => status !== "valid");
+    if (open === undefined) return undefined;
+    const challenge = open.challenges.find(({ type }) => type === "http-01");
+    if (challenge === undefined)
+      throw new FailedOrderError("refused", "it offers no challenge of the type http-01");
+    const problem = detailOf(challenge.error);
+    if (open.status === "pending" && challenge.status !== "invalid") {
+      if (challenge.status !== "pending") return problem;
+      // An error before the start may be that of an earlier order with this authorization.
+      if (!this.#started.has(order.url)) {
+        await this.#start(order, challenge);
+        return undefined;
+      }
+      if (problem === undefined) return undefined;
     }
+    this.#started.delete(order.url);
+    throw new FailedOrderError("challenge", problem ?? "the challenge has failed");
+  }
+
+  async #start(order: acme.Order, challenge: Challenge): Promise<void> {
+    await this.#client.completeChallenge(challenge).catch(async (error: unknown) => {
+      // The previous leader may have started it, and it has just ended.
+      if (!isRefusal(error) || (await this.#client.getOrder(order)).status === "pending")
+        throw error;
+    });
     this.#started.add(order.url);
   }
 

@@ -27,7 +27,8 @@ export interface RenewalWindow {
 }
 
 export type OrderStep =
-  | { readonly kind: "waiting"; readonly retryAfterMs?: number }
+  /** `retryAfterMs` is a hint for polling. `problem` is the last error of a challenge that the issuer repeats. */
+  | { readonly kind: "waiting"; readonly retryAfterMs?: number; readonly problem?: string }
   /** PEM. */
   | { readonly kind: "issued"; readonly chain: string };
 

@@ -19,6 +19,8 @@ import { failedAttempt, nextAttempt, renewalTime, withIssued } from "./schedule.
 
 /** The pause between two steps doubles from the first value to the second. */
 const POLL_MS = { first: 250, max: 5_000 } as const;
+/** A longer hint for polling is cut. ZeroSSL names a day for a challenge that takes minutes. */
+const HINT_MS_MAX = 15_000;
 /** An order that takes longer makes room for other names, and continues after its pause. */
 const ORDER_MS_MAX = 120_000;
 /** An issuer's replica may not know a new order or certificate yet. One more refusal than this ends the attempt. */
@@ -100,14 +102,18 @@ async function completed(
   const afterError = (error: unknown): OrderStep => {
     if (!isRefusal(error) || error instanceof FailedOrderError || ++refusals > REFUSALS_MAX)
       throw error;
+    // A refusal's Retry-After is binding, so it must not be cut.
+    if ((error.retryAfterMs ?? 0) > HINT_MS_MAX) throw error;
     return { kind: "waiting", ...defined({ retryAfterMs: error.retryAfterMs }) };
   };
   for (let pollMs: number = POLL_MS.first; ; pollMs = Math.min(2 * pollMs, POLL_MS.max)) {
     const step = await issuer.advance(host, order, signal).catch(afterError);
     if (step.kind === "issued") return step.chain;
-    const waitMs = Math.max(pollMs, step.retryAfterMs ?? 0);
-    if (clock.monotonic() + waitMs > deadline)
-      throw new IssuerError("slow", "it has not completed the order yet", step.retryAfterMs);
+    const waitMs = Math.max(pollMs, Math.min(step.retryAfterMs ?? 0, HINT_MS_MAX));
+    if (clock.monotonic() + waitMs > deadline) {
+      const reason = step.problem === undefined ? "" : `: ${step.problem}`;
+      throw new IssuerError("slow", `it has not completed the order yet${reason}`);
+    }
     await delay(clock, "acme order", waitMs, signal);
   }
 }

@@ -22,6 +22,8 @@ export class ModelIssuer {
   readonly orders: ModelOrder[] = [];
   readonly revoked: string[] = [];
   window: RenewalWindow | undefined;
+  /** While it is set, no order advances, and each poll gets this answer. */
+  stall: OrderStep | undefined;
   requests = 0;
   lifeMs = 90 * DAY_MS;
   /** Runs before each request. It may wait, or throw the issuer's refusal. */
@@ -49,7 +51,7 @@ export class ModelIssuer {
       },
       advance: async (host, order, signal) => {
         await this.#request(host, signal);
-        return await this.#advance(order, thumbprint);
+        return this.stall ?? (await this.#advance(order, thumbprint));
       },
       orderByDNS: async (host, key, _dns, signal) => {
         await this.#request(host, signal);
