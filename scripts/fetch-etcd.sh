@@ -1,5 +1,5 @@
 #!/bin/sh
-# fetch-etcd.sh ARCHITECTURE DIRECTORY: writes etcd 3.5 there, as `etcd` with `etcd.copyright` and `etcd.version`.
+# fetch-etcd.sh ARCHITECTURE DIRECTORY: writes etcd 3.5 there, as `etcd` with `etcd.copyright`, `etcd.source` and `etcd.version`.
 # They come from a release of this system's distribution, through the system's own mirror. Apt downloads the package with
 # sources of its own, so this system's sources and packages stay as they are.
 set -eu
@@ -11,8 +11,11 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"
 
-# Earlier versions lose events. etcd 3.6 refuses data that 3.5.19 and earlier wrote.
-oldest=3.5.16 too_new=3.6~
+# The etcd of Weft's last release. With an older one, an upgrade would bring fixed bugs back. packaging/ reads this line.
+released=3.5.30
+# The etcd that a build of that release on Ubuntu has.
+released_on_ubuntu=3.5.16
+oldest=$released too_new=3.6~
 # RHEL 9 has this version.
 glibc=2.34
 
@@ -21,7 +24,7 @@ main() {
   if mirror=$("$scripts/apt-mirror.sh" Debian 2>>problems); then
     origin=Debian releases="forky trixie" component=main keyring=debian-archive-keyring.gpg
   elif mirror=$("$scripts/apt-mirror.sh" Ubuntu 2>>problems); then
-    origin=Ubuntu releases=resolute component=universe keyring=ubuntu-archive-keyring.gpg
+    origin=Ubuntu releases=resolute component=universe keyring=ubuntu-archive-keyring.gpg oldest=$released_on_ubuntu
   else
     give_up
   fi
@@ -32,8 +35,11 @@ main() {
     dpkg-deb -x etcd.deb package
     install -m 644 package/usr/share/doc/etcd-server/copyright "$directory/etcd.copyright"
     echo "$version" >"$directory/etcd.version"
+    echo "$origin $release" >"$directory/etcd.source"
     install -m 755 package/usr/bin/etcd "$directory/etcd"
     echo "Fetched etcd $version for $architecture from $origin $release"
+    dpkg --compare-versions "$version" ge $released ||
+      echo "This etcd is older than the $released of Weft's last release. To upgrade from a released package, build on Debian." >&2
     return
   done
   give_up

@@ -27,14 +27,25 @@ describe("fetching etcd", { skip: !existsSync("/usr/bin/apt-get") && "needs apt"
   it("passes over etcd 3.6", (t) => {
     const releases = {
       forky: ["main", "3.6.0-1", "2.34"],
-      trixie: ["main", "3.5.16-4", "2.34"],
+      trixie: ["main", "3.5.30-1~deb13u1", "2.34"],
     } as const;
-    assert.equal(fetchOn(t, { origin: "Debian", releases }).etcd, "3.5.16-4");
+    assert.equal(fetchOn(t, { origin: "Debian", releases }).etcd, "3.5.30-1~deb13u1");
+  });
+
+  it("takes no older etcd than the last release had, when Debian testing moves on", (t) => {
+    const releases = {
+      forky: ["main", "3.6.0-1", "2.34"],
+      trixie: ["main", "3.5.29-4", "2.34"],
+    } as const;
+    const { status, etcd } = fetchOn(t, { origin: "Debian", releases });
+    assert.deepEqual([status, etcd], [1, undefined]);
   });
 
   it("uses Ubuntu's archive on Ubuntu, also before the first 'apt-get update'", (t) => {
     const releases = { resolute: ["universe", "3.5.16-8", "2.34"] } as const;
-    assert.equal(fetchOn(t, { origin: "Ubuntu", hasLists: false, releases }).etcd, "3.5.16-8");
+    const { etcd, stderr } = fetchOn(t, { origin: "Ubuntu", hasLists: false, releases });
+    assert.equal(etcd, "3.5.16-8");
+    assert.match(stderr, /older than the 3\.5\.\d+ of Weft's last release/);
   });
 
   it("says for each release why its etcd does not suit", (t) => {
