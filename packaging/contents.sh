@@ -2,7 +2,7 @@
 # The files that Weft's packages of all formats install. Each format's build.sh includes this file, defines `write_package`,
 # and calls `build FORMAT DIRECTORY ARCHITECTURE...`. The architectures are amd64 and arm64.
 #   WEFT_ETCD=FILE        the etcd to include, for a system whose apt cannot fetch one
-#   WEFT_DEB_DRAFT=1      packages of any format for tests: not compressed, and without etcd if it is not here yet
+#   WEFT_DEB_DRAFT=1      packages of any format for tests: not compressed, and with only the etcd and Node.js that are here
 #   SOURCE_DATE_EPOCH=N   the time in the version and of the files, in place of the commit's
 #   WEFT_PACKAGE_VERSION  the version, for a copy of the checkout without its history
 set -eu
@@ -83,12 +83,25 @@ fetch_module() {
   echo "$locked" >"$target/.locked"
 }
 
+# conda-forge's build, or else npm's. A draft has the one that this checkout runs on.
 add_node() {
-  nodejs=$(module "node-linux-$cpu")
-  install -m 755 "$nodejs/bin/node" "$lib/node"
+  nodejs=$cache/$architecture/nodejs
+  if [ -z "$draft" ]; then
+    node "$root/scripts/fetch-node.ts" "$architecture" "$nodejs"
+  elif [ "$(uname -m)" = "$machine" ]; then
+    nodejs=$root/node_modules/.nodejs
+  fi
+  if [ -d "$nodejs" ]; then
+    cp -r "$nodejs/node" "$nodejs/lib" "$lib/"
+    node_components=$(cat "$nodejs/components")
+  else
+    nodejs=$(module "node-linux-$cpu")
+    install -m 755 "$nodejs/bin/node" "$lib/node"
+    node_components=$(component Node.js "$(version_in "$nodejs")" MIT "npm, a third party's node-linux-$cpu")
+  fi
   # Without its symbols Node.js is a fifth smaller.
   [ -z "$draft" ] && command -v "$machine-linux-gnu-strip" >/dev/null || return 0
-  "$machine-linux-gnu-strip" --strip-unneeded "$lib/node"
+  (cd "$lib" && find . \( -path ./node -o -path './lib/*' \) -exec "$machine-linux-gnu-strip" --strip-unneeded {} +)
 }
 
 # The bundle contains all other npm packages. Koffi's sources in C++ and its library for musl are left out.
@@ -110,7 +123,7 @@ add_etcd() {
     [ -x "$etcd" ] || return 0
   elif [ ! "$etcd" -nt "$root/scripts/fetch-etcd.sh" ]; then
     "$root/scripts/fetch-etcd.sh" "$architecture" "${etcd%/*}" ||
-      fail "take etcd 3.5 for $architecture from etcd's own releases, and run: WEFT_ETCD=FILE make $format ARCH=$architecture"
+      fail "take the newest etcd 3.5 for $architecture from etcd's own releases, and run: WEFT_ETCD=FILE make $format ARCH=$architecture"
   fi
   install -m 755 "$etcd" "$lib/etcd"
 }
@@ -121,8 +134,8 @@ check_given_etcd() {
     fail "WEFT_ETCD names $etcd, which is no program for $architecture. Build one architecture at a time, with ARCH"
   [ "$(uname -m)" = "$machine" ] || return 0
   install -m 755 "$etcd" "$stage/etcd"
-  "$stage/etcd" --version 2>&1 | grep -Eq '^etcd Version: 3\.5\.(1[6-9]|[2-9][0-9])' ||
-    fail "WEFT_ETCD names $etcd, which is not etcd 3.5 (3.5.16 or newer)"
+  is_current_etcd "$("$stage/etcd" --version 2>&1 | sed -n 's/^etcd Version: //p')" ||
+    fail "WEFT_ETCD names $etcd, which is not etcd $(released_etcd) or a later 3.5"
 }
 
 add_shared_files() {
@@ -150,16 +163,22 @@ add_shared_files() {
   rm "$lib/dist/LICENSES.txt"
 }
 
-# The list has the name, version and licence of everything that the host's own updates do not reach.
+# The list has everything that the host's own updates do not reach. It also has libnftables, because of its licence.
 add_components() {
   {
-    printf 'Node.js\t%s\tMIT\n' "$(version_in "$nodejs")"
-    [ ! -e "$lib/etcd" ] || printf 'etcd\t%s\tApache-2.0\n' "$(etcd_version)"
-    printf 'koffi\t%s\tMIT\n' "$(version_in "$root/node_modules/koffi")"
-    cat "$lib/dist/bundled.tsv"
+    echo "$node_components"
+    [ ! -e "$lib/etcd" ] || component etcd "$(etcd_version)" Apache-2.0 "$(etcd_source)"
+    component koffi "$(version_in "$root/node_modules/koffi")" MIT npm
+    sed 's/$/\tnpm/' "$lib/dist/bundled.tsv"
+    component libnftables - GPL-2.0-only "the host: loaded at run time, not bundled"
   } >"$doc/components"
   rm "$lib/dist/bundled.tsv"
 }
+
+# component NAME VERSION LICENCE SOURCE
+component() { printf '%s\t%s\t%s\t%s\n' "$@"; }
+
+etcd_source() { cat "$etcd.source" 2>/dev/null || echo "a file on the build machine"; }
 
 # A given etcd for another processor cannot be asked, so its checksum identifies it.
 etcd_version() {

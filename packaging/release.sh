@@ -24,7 +24,8 @@ main() {
     "$root/packaging/$format/build.sh" "$work" "$@" >/dev/null
   done
   notes >"$work/NOTES.txt"
-  components >"$work/COMPONENTS.txt"
+  components "$@" >"$work/COMPONENTS.txt"
+  check_etcd
   sums=$(cd "$work" && sha256sum -- *)
   echo "$sums" >"$work/SHA256SUMS"
   for file in "$work"/*; do
@@ -36,16 +37,26 @@ main() {
 
 fail() { echo "release.sh: $1" >&2; exit 1; }
 
+# Ubuntu's etcd is older than Debian's.
+check_etcd() {
+  for etcd in $(grep '^etcd.[0-9]' "$work/COMPONENTS.txt" | cut -f 2); do
+    is_current_etcd "$etcd" || fail "etcd $etcd is older than the $(released_etcd) of the last release: build on Debian, or set WEFT_ETCD"
+  done
+}
+
 # The changelog's links work only in the repository, so the notes have their texts alone.
 notes() {
   changelog_section | sed -E '1s/^## /# Weft /; s/^### /## /; s/\[([^]]*)\]\(docs\/[^)]*\)/\1/g'
   echo "Before an upgrade, read docs/operate/upgrades.md. The packages have the manual in /usr/share/doc/weft."
 }
 
+# Each line ends with its architectures, because their programs may have different sources.
 components() {
-  for tarball in "$work"/*.tar.gz; do
-    tar -xzOf "$tarball" "weft-$version/files/usr/share/doc/weft/components"
-  done | LC_ALL=C sort -fu
+  for architecture; do
+    tar -xzOf "$work/weft-$version-$architecture.tar.gz" "weft-$version/files/usr/share/doc/weft/components" |
+      sort -u | sed "s/$/|$architecture/"
+  done | awk -F '|' '{ all[$1] = all[$1] (all[$1] ? " " : "\t") $2 } END { for (line in all) print line all[line] }' |
+    LC_ALL=C sort -f
 }
 
 main "$@"

@@ -23,6 +23,10 @@ changelog_section() {
     is_inside' "$root/CHANGELOG.md"
 }
 
+released_etcd() { sed -n 's/^released=//p' "$root/scripts/fetch-etcd.sh"; }
+# is_current_etcd VERSION: whether it is the last release's etcd, or a later 3.5.
+is_current_etcd() { printf '%s\n' "$(released_etcd)" "$1" 3.6 | sort -CV; }
+
 plain_version() { version_in "$root"; }
 version_in() { node -p 'require(process.argv[1]).version' "$1/package.json"; }
 git_here() { git -c safe.directory="$root" -C "$root" "$@" 2>/dev/null; }

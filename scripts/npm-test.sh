@@ -12,8 +12,10 @@ fi
 scripts/setup.sh deps
 # The tests expect the system's own programs. A closed directory, as after `su`, would turn "not found" into "permission denied".
 open=$(echo "$PATH" | tr : '\n' | while read -r directory; do [ ! -x "$directory/." ] || printf ':%s' "${directory:-.}"; done)
-node=$(PATH=$PWD/node_modules/.bin:$PATH command -v node)
-PATH=$PWD/node_modules/.bin:$system$open
+# These tests run on npm's Node.js, and `make test` on conda-forge's. Users have either.
+own=$(printf '%s:' "$PWD"/node_modules/node-linux-*/bin)$PWD/node_modules/.bin
+node=$(PATH=$own:$PATH command -v node)
+PATH=$own:$system$open
 [ $# -eq 0 ] || exec "$node" test/run.ts "$@"
 status=0
 "$node" test/run.ts unit seeds || status=$?

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Prepares a developer's machine for Weft's demo and tests. It can run again at any time.
-#   setup.sh          Debian packages, npm packages, build, kernel check
+#   setup.sh          Debian packages, npm packages, Node.js, build, kernel check
 #   setup.sh test     the same, and the packages that only tests need
 #   setup.sh slow     the same, and those of the slow tests
 #   setup.sh release  the same, and those of the release check
@@ -74,6 +74,7 @@ main() {
   install_modules
   link_node
   need_types
+  install_node
   say "Compiling"
   node --run compile
   say "Checking the kernel"
@@ -289,10 +290,16 @@ install_modules() {
   modules_current || fail "npm ci succeeded, but its packages differ from package-lock.json."
 }
 
-# Puts the Node.js of npm's packages on the PATH.
+# The Node.js that the packages contain.
+install_node() {
+  node scripts/fetch-node.ts "$(node -p 'process.arch.replace("x64", "amd64")')" node_modules/.nodejs
+  link_node
+}
+
+# Puts conda-forge's Node.js on the PATH, or else npm's.
 link_node() {
   local program
-  for program in node_modules/node-linux-*/bin/node; do
+  for program in node_modules/.nodejs/node node_modules/node-linux-*/bin/node; do
     if [ -x "$program" ]; then ln -sfn "../${program#node_modules/}" node_modules/.bin/node; break; fi
   done
   hash -r # bash remembers the path of the system's Node.js

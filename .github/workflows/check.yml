@@ -34,7 +34,7 @@ jobs:
           # Some tests also run the previous release.
           fetch-depth: 0
           persist-credentials: false
-      # The newest Docker CLI comes from conda-forge.
+      # Node.js and the newest Docker CLI come from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: ${{ runner.temp }}/bin/micromamba

@@ -16,13 +16,21 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      # The packages' Node.js comes from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: ${{ runner.temp }}/bin/micromamba
+          init-shell: none
       # Debian's mirror has etcd for both processors, and Ubuntu's has it for one.
       - name: Build in a Debian container
         run: >
-          docker run --rm --volume "$PWD:/weft" --workdir /weft debian:13 sh -ec '
+          docker run --rm --volume "$RUNNER_TEMP/bin/micromamba:/usr/local/bin/micromamba:ro"
+          --volume "$PWD:/weft" --workdir /weft debian:13 sh -ec '
           apt-get -qq update;
           apt-get -qq install --no-install-recommends binutils binutils-aarch64-linux-gnu ca-certificates git make npm rpm;
           make release'
+      - name: Check that no failed download has left npm's Node.js for amd64
+        run: grep -P '^Node\.js\t.*\tconda-forge\tamd64' dist/COMPONENTS.txt
       - name: Attach the files to the tag
         working-directory: dist
         env:

@@ -19,7 +19,7 @@ jobs:
           # The soak also runs the previous release.
           fetch-depth: 0
           persist-credentials: false
-      # The soak's Traefik comes from conda-forge.
+      # Node.js and the soak's Traefik come from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: ${{ runner.temp }}/bin/micromamba

@@ -265,14 +265,17 @@ async function fillRoot(root: string, recipe: Recipe): Promise<void> {
   for (const dir of recipe.copied ?? []) cpSync(dir, join(root, dir), LINKS_KEPT);
   if (recipe.applets) await linkApplets(root);
   if (recipe.node === true) {
-    for (const file of await librariesOf(process.execPath)) copyInto(root, file);
+    // conda-forge's Node.js has most libraries beside itself.
+    const own = `${dirname(process.execPath)}/`;
+    for (const file of await librariesOf(process.execPath))
+      copyInto(root, file, file.replace(own, "/usr/local/bin/"));
     mkdirSync(join(root, "usr/local/bin"), { recursive: true });
     copyFileSync(process.execPath, join(root, "usr/local/bin/node"));
   }
 }
 
-function copyInto(root: string, file: string): void {
-  const target = join(root, file);
+function copyInto(root: string, file: string, path: string = file): void {
+  const target = join(root, path);
   mkdirSync(dirname(target), { recursive: true });
   copyFileSync(realpathSync(file), target);
   chmodSync(target, 0o755);

@@ -33,7 +33,9 @@ it("a release has all packages, their checksums and components, and its notes", 
     "Node.js": process.versions.node,
   }))
     assert.ok(components.includes(`${name}\t${String(pinned)}\t`), name);
-  assert.match(components, /^etcd\t3\.5\.\d+/m);
+  assert.match(components, /^etcd\t3\.5\.\d+.*\tDebian \w+\tamd64/m);
+  assert.match(components, /^Node\.js\t.*\tconda-forge\tamd64/m);
+  assert.match(components, /^libnftables\t-\tGPL-2\.0-only\t.*\tamd64 arm64$/m);
 
   assert.ok(read("NOTES.txt").startsWith(`# Weft ${VERSION}`));
   assert.doesNotMatch(read("NOTES.txt"), /^## \d|\]\(docs/m);

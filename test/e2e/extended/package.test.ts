@@ -1,6 +1,6 @@
 /** Weft as users install it: the Debian package, away from the checkout. */
 import assert from "node:assert/strict";
-import { globSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, globSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
@@ -32,6 +32,7 @@ describe("an installed Weft", { skip: (await labUnavailable()) ?? false }, () =>
   const work = mkdtempSync(join(tmpdir(), "weft-package-"));
   const root = join(work, "root");
   const program = join(root, "usr/bin/weft");
+  const lib = join(root, "usr/lib/weft");
   let file = "";
   before(async () => {
     const env = { WEFT_DEB_DRAFT: "1" };
@@ -56,8 +57,29 @@ describe("an installed Weft", { skip: (await labUnavailable()) ?? false }, () =>
   });
 
   it("has a Node.js whose OpenSSL reads its configuration and certificates below /etc", () => {
-    const node = join(root, "usr/lib/weft/node");
-    assert.match(/OPENSSLDIR: "(.*?)"/.exec(readFileSync(node, "latin1"))?.[1] ?? "", /^\/etc\//);
+    const [openssl = join(lib, "node")] = globSync(join(lib, "lib/libcrypto.so.*"));
+    assert.match(
+      /OPENSSLDIR: "(.*?)"/.exec(readFileSync(openssl, "latin1"))?.[1] ?? "",
+      /^\/etc\//,
+    );
+  });
+
+  const skip =
+    !existsSync(join(REPOSITORY, "node_modules/.nodejs")) &&
+    "conda-forge's Node.js is missing: 'make setup' installs it with micromamba";
+  it("has conda-forge's Node.js, which needs only the host's glibc", { skip }, async () => {
+    const components = readFileSync(join(root, "usr/share/doc/weft/components"), "utf8");
+    assert.ok(components.includes(`Node.js\t${process.versions.node}\tMIT\tconda-forge\n`));
+    assert.ok(components.includes(`openssl\t${process.versions.openssl}\t`));
+    const libraries =
+      (await runOk(["ldd", join(lib, "node")])).match(/\S+ => .*/g) ?? assert.fail();
+    for (const line of libraries.filter((each) => !each.includes(lib)))
+      assert.match(line, /^lib(c|dl|m|pthread|rt)\.so/);
+  });
+
+  it("does not contain the path at which the build installed Node.js", async () => {
+    const { stdout } = await run(["grep", "-rlF", join(REPOSITORY, "node_modules/.nodejs"), lib]);
+    assert.equal(stdout, "");
   });
 
   it("depends on the packages of all tools that it needs", async () => {
