@@ -61,7 +61,7 @@ function refuseHiddenLabels(filters: Filters): void {
   throw new ForbiddenError("the discovery socket hides the labels weft.*: filter by another one");
 }
 
-/** A worker knows only its own tasks, until the operator gives it one with the mount. */
+/** Discovery shows the whole cluster. A worker may therefore ask only while one of its tasks mounts the discovery socket. */
 function refuseOtherNodes({ context, request: { socket } }: ApiCall): void {
   if (!(socket instanceof TLSSocket)) return;
   const nodeID = identityOfSubject(socket.getPeerCertificate().subject)?.nodeID ?? "";

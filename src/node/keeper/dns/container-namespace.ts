@@ -46,7 +46,7 @@ export class ContainerNamespace {
     this.#path = path;
   }
 
-  /** Loads libnftables before a container's process exists, which would not wait for that. */
+  /** Loads libnftables in advance. Loading takes time, and a new container sends DNS queries without waiting for its rules. */
   static prepare(): void {
     try {
       libnftables();
