@@ -52,7 +52,7 @@ describe("the Docker Engine", { skip }, () => {
     await until(isCaught, { what: "a handler for SIGTERM" });
   }
 
-  it("creates a container with every field of a config, as the Engine's inspect shows", async () => {
+  it("gives a container its process settings, mounts, DNS, limits and log driver", async () => {
     const containerID = await engine.create({
       ...base("mapped"),
       hostname: "box",
@@ -103,6 +103,19 @@ describe("the Docker Engine", { skip }, () => {
     assert.deepEqual(HostConfig["DnsSearch"], ["example.org"]);
     assert.deepEqual(HostConfig["Ulimits"], [{ Name: "nofile", Soft: 100, Hard: 200 }]);
     assert.deepEqual((HostConfig["RestartPolicy"] as { Name: string }).Name, "no");
+    assert.equal(Config["User"], "0");
+    assert.deepEqual(HostConfig["GroupAdd"], ["12"]);
+    assert.equal(HostConfig["Init"], false);
+    assert.deepEqual(HostConfig["Dns"], ["9.9.9.9"]);
+    assert.deepEqual(HostConfig["DnsOptions"], ["ndots:2"]);
+    assert.deepEqual(HostConfig["CapAdd"], ["CAP_NET_ADMIN"]);
+    assert.deepEqual(HostConfig["CapDrop"], ["CAP_MKNOD"]);
+    assert.deepEqual(HostConfig["LogConfig"], { Type: "json-file", Config: { "max-size": "1m" } });
+    assert.partialDeepStrictEqual(HostConfig["Mounts"], [
+      { Type: "volume", Source: "data", Target: "/data", VolumeOptions: { NoCopy: true } },
+      { Type: "tmpfs", Target: "/scratch", TmpfsOptions: { SizeBytes: 65_536 } },
+      { Type: "bind", Source: "/etc", Target: "/host-etc", ReadOnly: true },
+    ]);
     assert.equal((HostConfig["Mounts"] as unknown[]).length, 3);
     await engine.start(containerID);
     await engine.remove(containerID);

@@ -56,9 +56,15 @@ describe("the events of nftables", () => {
   });
 
   it("end with the last whole message of a datagram that is cut", () => {
-    for (let length = 0; length < ALL.length; length++) {
-      const found = decoded(ALL.subarray(0, length));
-      assert.deepEqual(found, EVENTS.slice(0, Math.min(found.length, EVENTS.length - 1)));
+    let start = 0;
+    for (const [whole, [bytes]] of KNOWN.entries()) {
+      for (let length = start; length < start + bytes.length; length++)
+        assert.deepEqual(
+          decoded(ALL.subarray(0, length)),
+          EVENTS.slice(0, whole),
+          `${length} bytes`,
+        );
+      start += bytes.length;
     }
   });
 
