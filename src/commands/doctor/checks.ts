@@ -7,7 +7,8 @@ import { shortList } from "../../base/text/short-list.ts";
 import { LEAVE_SWARM_MODE } from "../../daemon/host/engine-swarm-mode.ts";
 import { diskProblems, flowProblems } from "../../node/agent/host/host-checks.ts";
 import { textsOf } from "../../shared/cluster/nodes/host-problem-texts.ts";
-import { clusterFindings } from "./cluster-checks.ts";
+import { portReasonKind } from "../../shared/cluster/stored-texts.ts";
+import { clusterFindings, GOSSIP_PORTS } from "./cluster-checks.ts";
 import { crashFindings } from "./crash-checks.ts";
 import { settingFindings } from "./engine-setting-checks.ts";
 import type { HostFacts, KernelFacts } from "./facts.ts";
@@ -18,7 +19,6 @@ import { wayFindings } from "./way-checks.ts";
 
 const TUNNEL_PORT = "4789/udp";
 const MANAGER_PORT = "2377/tcp";
-const GOSSIP_PORTS = ["7946/udp", "7946/tcp"];
 
 /** Every check's finding, the good ones too. */
 export function findingsOf(facts: HostFacts): Finding[] {
@@ -247,7 +247,7 @@ function ports(facts: HostFacts): Finding[] {
       warn(
         "ports",
         `published ${named} ${named.startsWith("ports") ? "are" : "is"} not answered on this host: ${reason}`,
-        reason.startsWith("too many open files") ? MORE_FILES : FREE_THE_PORT,
+        portReasonKind(reason) === "fileLimit" ? MORE_FILES : FREE_THE_PORT,
       ),
     );
   }

@@ -77,11 +77,13 @@ function noMesh({ member, missingTools }: HostFacts): Finding[] {
 function manager({ addr, error, skewMs }: ManagerFacts): Finding[] {
   const about = `manager ${addr}`;
   if (error !== undefined) {
+    const port = `${addr.split(":").at(-1)}/tcp`;
     return [
       fail(
         about,
         `cannot be reached: ${error}`,
-        `open ${addr.split(":").at(-1)}/tcp in its host's firewall, and check that its daemon runs. If it has another address, run 'weft reconnect ADDRESS'`,
+        `open ${port} in its host's firewall, and check that its daemon runs. If it has another address, run 'weft reconnect ADDRESS'`,
+        [port],
       ),
     ];
   }
@@ -127,12 +129,16 @@ function severalManagers({ member, nodes, etcdProblem, isEtcdNamed }: HostFacts)
   return findings;
 }
 
+export const GOSSIP_PORTS: readonly string[] = ["7946/tcp", "7946/udp"];
+
 /** A node cannot tell that the other protocol is open: it may work in one direction only, or through a third node. */
 const OPEN_GOSSIP = "open 7946/tcp and 7946/udp in the firewalls of both hosts";
 
-const GOSSIP_FIXES: Readonly<Record<string, readonly [found: string, fix: string]>> = {
-  udp: ["7946/udp is closed", OPEN_GOSSIP],
-  tcp: ["7946/tcp is closed", OPEN_GOSSIP],
+const GOSSIP_FIXES: Readonly<
+  Record<string, readonly [found: string, fix: string, closedPorts?: readonly string[]]>
+> = {
+  udp: ["7946/udp is closed", OPEN_GOSSIP, GOSSIP_PORTS],
+  tcp: ["7946/tcp is closed", OPEN_GOSSIP, GOSSIP_PORTS],
   key: [
     "its gossip is encrypted with a key that this host does not have",
     "check that both hosts reach a manager",
@@ -166,10 +172,10 @@ function gossip({ problem, peerProblems }: GossipFacts, found: MeshFacts | undef
     // A host that answers nothing at all has a finding as a peer.
     if (kind === "dead" && found?.peers.some(({ underlay, small }) => small && underlay === host)) {
       const silence = "the host is reachable, but does not answer on port 7946";
-      return [warn(`gossip ${host}`, silence, `start its daemon, or ${OPEN_GOSSIP}`)];
+      return [warn(`gossip ${host}`, silence, `start its daemon, or ${OPEN_GOSSIP}`, GOSSIP_PORTS)];
     }
     const known = GOSSIP_FIXES[kind];
-    return known === undefined ? [] : [fail(`gossip ${host}`, known[0], known[1])];
+    return known === undefined ? [] : [fail(`gossip ${host}`, ...known)];
   });
   const hasDead = peerProblems.some(({ kind }) => kind === "dead");
   const nodes = hasDead ? "the nodes that answer" : "all nodes";
@@ -316,6 +322,7 @@ function peer(
       about,
       `the host answers, but the tunnel works only from it to this host and not back: ${tunnelPort}/udp is closed on the way there, or the routes are asymmetric`,
       `open ${tunnelPort}/udp in its firewall; ${UNTRACKED}. Compare the routes of both hosts (ip route get), and look for what drops packets (rp_filter, a firewall between them)`,
+      [`${tunnelPort}/udp`],
     );
   }
   if (underlaySmall) {
@@ -323,6 +330,7 @@ function peer(
       about,
       `the host answers, but the tunnel to it does not: ${tunnelPort}/udp is closed on the way, or Weft does not run there`,
       `open ${tunnelPort}/udp in the firewalls of both hosts (${commandLine("ufw", "allow", "from", underlay, "to", "any", "port", tunnelPort, "proto", "udp")}); ${UNTRACKED}`,
+      [`${tunnelPort}/udp`],
     );
   }
   return fail(

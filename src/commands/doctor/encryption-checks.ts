@@ -75,5 +75,6 @@ function withoutAnswer(address: string, port: number): Finding {
     `encryption ${address}`,
     "the node does not answer through WireGuard: packets of encrypted networks to it are lost",
     `open ${port}/udp in the firewalls of both hosts, also for packets that are no VXLAN. A router with NAT must ${KEEP_PORTS}. ${UNKNOWN_KEY}`,
+    [`${port}/udp`],
   );
 }

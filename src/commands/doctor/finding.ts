@@ -1,4 +1,6 @@
 /** One result of `weft doctor`: a fact, and for a problem its fix. */
+
+import { defined } from "../../base/data/defined.ts";
 import { textsOf } from "../../shared/cluster/nodes/host-problem-texts.ts";
 import type { HostProblem } from "../../shared/cluster/objects/host-problem.ts";
 
@@ -12,18 +14,30 @@ export interface Finding {
   readonly found: string;
   /** How to fix the problem; absent with level "ok". `--format json` prints this name. */
   readonly cure?: string;
+  /** The ports between the hosts that a firewall may block, as "7946/tcp". `weft setup` fails on them. */
+  readonly closedPorts?: readonly string[];
 }
 
 export function ok(about: string, found: string): Finding {
   return { level: "ok", about, found };
 }
 
-export function warn(about: string, found: string, fix: string): Finding {
-  return { level: "warn", about, found, cure: fix };
+export function warn(
+  about: string,
+  found: string,
+  fix: string,
+  closedPorts?: readonly string[],
+): Finding {
+  return { level: "warn", about, found, cure: fix, ...defined({ closedPorts }) };
 }
 
-export function fail(about: string, found: string, fix: string): Finding {
-  return { level: "fail", about, found, cure: fix };
+export function fail(
+  about: string,
+  found: string,
+  fix: string,
+  closedPorts?: readonly string[],
+): Finding {
+  return { level: "fail", about, found, cure: fix, ...defined({ closedPorts }) };
 }
 
 export function findingOf(found: HostProblem, about: string): Finding {

@@ -2,8 +2,10 @@
 import { createReadStream } from "node:fs";
 import { recordOf } from "../../base/data/decode.ts";
 import { UnavailableError } from "../../base/errors.ts";
+import { type EncryptionAnswer } from "../../daemon/api/weft/mesh/encryption.ts";
 import { explainJoinFailure } from "../../shared/certificates/join-failure.ts";
 import type { Finding } from "../doctor/finding.ts";
+import { stepLines, unencryptedLine } from "./encryption-lines.ts";
 import type { EncryptionChoice } from "./encryption-plan.ts";
 import type { Package } from "./packages.ts";
 import type { Role } from "./plan.ts";
@@ -94,10 +96,7 @@ export function remoteHost(ssh: Ssh): RemoteHost {
     start: () => ssh.script(START),
     switchSocket: () => ssh.script("weft docker-socket cluster"),
     init: (address) => ssh.script(`${DOCKER} swarm init --advertise-addr ${quoted(address)}`),
-    switchEncryption: async (choice) =>
-      (await ssh.script(`weft encryption ${choice}`))
-        .split("\n")
-        .filter((line) => /^(Unencrypted networks:(?! +none$)|To encrypt)/.test(line)),
+    switchEncryption: (choice) => switchEncryption(ssh, choice),
     keepVolumes: () => ssh.script("weft volume policy stay"),
     joinToken: (role) => ssh.script(`${DOCKER} swarm join-token -q ${role}`),
     join: (address, manager, token) => join(ssh, address, manager, token),
@@ -110,6 +109,16 @@ export function remoteHost(ssh: Ssh): RemoteHost {
     doctor: async () =>
       JSON.parse(await ssh.script("weft doctor --format json | grep .")) as Finding[],
   };
+}
+
+async function switchEncryption(ssh: Ssh, choice: EncryptionChoice): Promise<readonly string[]> {
+  const output = await ssh.script(`weft encryption ${choice} --format json`);
+  const { Setting } = JSON.parse(output) as EncryptionAnswer;
+  if (Setting === undefined) return [];
+  return [
+    ...(Setting.Unencrypted.length > 0 ? [unencryptedLine(Setting)] : []),
+    ...stepLines(Setting),
+  ];
 }
 
 function pathOf({ format }: Package): string {

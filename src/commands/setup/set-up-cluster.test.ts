@@ -126,9 +126,7 @@ test("the doctor's failures and closed ports fail the run, and other warnings do
     return servers.setUp();
   };
   await assert.rejects(
-    withFinding(
-      warn("gossip", "silent", "or open 7946/tcp and 7946/udp in the firewalls of both hosts"),
-    ),
+    withFinding(warn("gossip", "silent", "any advice", ["7946/tcp", "7946/udp"])),
     /for node in 10.0.0.1 10.0.0.2; do\n +ufw allow from \$node to any port 7946 proto tcp\n.* udp\n +done/,
   );
   await assert.rejects(

@@ -3,8 +3,8 @@ import { describe, it } from "node:test";
 import { defined } from "../../base/data/defined.ts";
 import type { VolumeID } from "../../base/ids.ts";
 import { withNetworkProblems } from "../../shared/cluster/nodes/network-problems.ts";
-import { STATUS_MESSAGES } from "../../shared/cluster/nodes/node-state.ts";
 import type { Listening, Node, Service, Task, TaskFindings } from "../../shared/cluster/objects.ts";
+import { STATUS_MESSAGES } from "../../shared/cluster/stored-texts.ts";
 import {
   makeNode,
   makePort,

@@ -1,7 +1,7 @@
 /** Each test makes a task run without its data, and follows the advice of `weft why`. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { STATUS_MESSAGES } from "../../shared/cluster/nodes/node-state.ts";
+import { STATUS_MESSAGES } from "../../shared/cluster/stored-texts.ts";
 import { diagnoser } from "../causes/diagnosis.ts";
 import { dataWarnings } from "../causes/tasks/volume-causes.ts";
 import { SimulatedCluster } from "../orchestrator/testing/simulated-cluster.ts";

@@ -3,8 +3,8 @@ import { test } from "node:test";
 import { UnavailableError } from "../../base/errors.ts";
 import { silentLogger } from "../../base/logger.ts";
 import { FakeClock } from "../../base/testing/fake-clock.ts";
-import { STATUS_MESSAGES } from "../../shared/cluster/nodes/node-state.ts";
 import type { Task } from "../../shared/cluster/objects.ts";
+import { STATUS_MESSAGES } from "../../shared/cluster/stored-texts.ts";
 import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   makeNetwork,

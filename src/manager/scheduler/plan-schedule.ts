@@ -7,6 +7,7 @@ import { OBJECTS_PER_PASS_MIN } from "../../base/time-budget.ts";
 import type { Node, Task } from "../../shared/cluster/objects.ts";
 import { sameValue } from "../../shared/cluster/same-value.ts";
 import { isStopFirst } from "../../shared/cluster/services/update-config.ts";
+import { TASK_ERRORS } from "../../shared/cluster/stored-texts.ts";
 import {
   isDeferred,
   isWanted,
@@ -28,8 +29,6 @@ import { FAILURES_MAX, type RecentFailures } from "./recent-failures.ts";
 import { needsVolumes, VolumeUses } from "./volume-uses.ts";
 
 const PENDING_MESSAGE = "pending task scheduling";
-/** Begins the error of a task that waits for the node with its local volumes. */
-export const AWAITS_HOME = "waiting for the node with its volume";
 const AWAITS_COPY = {
   missing: "waiting for its missing volume",
   unreported: "waiting for a node that may have its volume",
@@ -194,7 +193,7 @@ class ServiceGroup {
       if (placed !== undefined) return placed;
       if (rank > 0 || waits.isOver(task.id, place.waitMs, monotonicMs)) continue;
       const reason = this.#pipeline.explain([...infos]);
-      return refused(task, `${AWAITS_HOME}: ${reason}`, now);
+      return refused(task, `${TASK_ERRORS.awaitsHome}: ${reason}`, now);
     }
     return undefined;
   }

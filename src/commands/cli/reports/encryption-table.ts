@@ -1,6 +1,7 @@
 /** Formats the daemon's answer for `weft encryption`. Pure. */
 import type { EncryptionAnswer } from "../../../daemon/api/weft/mesh/encryption.ts";
 import type { EncryptionSettingAnswer } from "../../../daemon/api/weft/mesh/encryption-setting.ts";
+import { stepLines, unencryptedLine } from "../../setup/encryption-lines.ts";
 import { align } from "./mesh-table.ts";
 
 export function describeEncryption(answer: EncryptionAnswer, nowMs: number): readonly string[] {
@@ -12,13 +13,12 @@ export function describeEncryption(answer: EncryptionAnswer, nowMs: number): rea
 }
 
 function describeSetting(setting: EncryptionSettingAnswer): readonly string[] {
-  const { IsOn, Encrypted, Unencrypted, Steps, Warning } = setting;
-  const needsSteps = Steps !== undefined && (IsOn || Warning !== undefined);
+  const { IsOn, Encrypted } = setting;
   return [
     `Encryption of new networks: ${IsOn ? "on" : "off"}`,
     `Encrypted networks:         ${Encrypted.join(", ") || "none"}`,
-    `Unencrypted networks:       ${Unencrypted.join(", ") || "none"}`,
-    ...(needsSteps ? [`To encrypt those without encrypted=false, ${Steps}.`] : []),
+    unencryptedLine(setting),
+    ...stepLines(setting),
   ];
 }
 

@@ -3,7 +3,10 @@
 import { onceForEach } from "../../../base/data/memo.ts";
 import { isWithin } from "../../../base/net/ip-address.ts";
 import { isLinkName } from "../../../base/net/link-name.ts";
-import { serviceLabelProblems } from "../../../shared/cluster/labels/label-problems.ts";
+import {
+  containerLabelProblems,
+  ownLabelProblems,
+} from "../../../shared/cluster/labels/label-problems.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import type { Node, Service } from "../../../shared/cluster/objects.ts";
 import { portsText } from "../../../shared/cluster/ports/port-texts.ts";
@@ -48,10 +51,14 @@ export function unboundCauses({ snapshot, service }: Subject): readonly Cause[] 
 }
 
 /** The API refuses these problems, but earlier versions have stored them. Labels change rarely, and are compared once. */
-export const labelCauses = onceForEach(({ spec }: Service): readonly Cause[] =>
-  serviceLabelProblems(spec).map((problem) => {
-    const flag = problem.includes("container label ") ? "--container-label" : "--label";
-    const fix = `Correct the label with ${flag}-rm and ${flag}-add, or in the stack file.`;
-    return cause({ kind: "label", severity: "warning", problem, fix });
-  }),
-);
+export const labelCauses = onceForEach(({ spec }: Service): readonly Cause[] => [
+  ...ownLabelProblems(spec).map((problem) => labelCause(problem, "--label")),
+  ...containerLabelProblems(spec.taskTemplate.containerSpec, spec.labels).map((problem) =>
+    labelCause(problem, "--container-label"),
+  ),
+]);
+
+function labelCause(problem: string, flag: string): Cause {
+  const fix = `Correct the label with ${flag}-rm and ${flag}-add, or in the stack file.`;
+  return cause({ kind: "label", severity: "warning", problem, fix });
+}

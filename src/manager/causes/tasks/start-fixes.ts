@@ -1,6 +1,7 @@
 /** The fixes for the errors with which the Engine and runc refuse to start a task. */
 import { command, commandLine } from "../../../base/text/shell-command.ts";
 import type { MissingKind, Task } from "../../../shared/cluster/objects.ts";
+import { nodeArchitectureIn } from "../../../shared/cluster/stored-texts.ts";
 import { update } from "../commands.ts";
 
 /** `named` is the pattern's first group. */
@@ -22,7 +23,6 @@ const FIXES: readonly (readonly [RegExp, Fix])[] = [
     () =>
       `Make room on the node's disk. There, ${command("docker", "system", "df")} shows what Docker uses.`,
   ],
-  [/and this node is (\w+)/, platformFix],
   [/no matching manifest for linux\/(\w+)/, platformFix],
   [
     /unable to find (user|group)/i,
@@ -68,6 +68,8 @@ const FIXES: readonly (readonly [RegExp, Fix])[] = [
 /** Empty for an unknown error. */
 export function startFix(task: Task): string {
   const { err = "", findings } = task.status;
+  const architecture = nodeArchitectureIn(err);
+  if (architecture !== undefined) return platformFix(task, architecture);
   for (const [pattern, fix] of FIXES) {
     const match = pattern.exec(err);
     if (match !== null) return fix(task, match[1] ?? "");

@@ -4,6 +4,7 @@ import { defined } from "../../../base/data/defined.ts";
 import { bytesText } from "../../../base/text/byte-size.ts";
 import type { FailedCheck, Task } from "../../../shared/cluster/objects.ts";
 import { targetPortsOf } from "../../../shared/cluster/ports/target-ports.ts";
+import { isPlainExit, isTaskError } from "../../../shared/cluster/stored-texts.ts";
 import type { Cause } from "../cause.ts";
 import { update } from "../commands.ts";
 import { slotName } from "../words.ts";
@@ -20,15 +21,13 @@ const SIGNALS: Readonly<Record<number, string>> = {
   143: "SIGTERM",
 };
 
-const START_FAILED = "starting container failed";
-
 /** The failure of an ended task. */
 export function failureOf(task: Task): Failure {
   const { state, err, findings = {}, containerStatus } = task.status;
   if (findings.outOfMemory === true) return outOfMemory(task, "the task was killed");
   const check = failedCheck(task);
   if (check !== undefined) return check;
-  if (findings.missing !== undefined || state === "rejected" || err?.startsWith(START_FAILED)) {
+  if (findings.missing !== undefined || state === "rejected" || isTaskError("startFailed", err)) {
     return {
       kind: "cannot-start",
       problem: `the task cannot start: ${err ?? state}`,
@@ -43,10 +42,11 @@ export function failureOf(task: Task): Failure {
   }
   const code = containerStatus?.exitCode ?? 0;
   const signal = SIGNALS[code] === undefined ? "" : ` (${SIGNALS[code]})`;
-  const isPlainExit = err === `task: non-zero exit (${code})`;
   return {
     kind: "crash",
-    problem: isPlainExit ? `the program exits with status ${code}${signal}` : (err ?? state),
+    problem: isPlainExit(code, err)
+      ? `the program exits with status ${code}${signal}`
+      : (err ?? state),
     fix: startFix(task),
     ...output,
   };

@@ -1,7 +1,7 @@
 /** Each test follows the advice for a task that waits for its data. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { STATUS_MESSAGES } from "../../../shared/cluster/nodes/node-state.ts";
+import { STATUS_MESSAGES } from "../../../shared/cluster/stored-texts.ts";
 import { makeNode } from "../../../shared/cluster/testing/factories.ts";
 import { forgetCopies, returnToCopy } from "../../local-volumes/volume-choices.ts";
 import type { SimulatedCluster } from "../../orchestrator/testing/simulated-cluster.ts";

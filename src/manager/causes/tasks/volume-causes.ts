@@ -10,6 +10,7 @@ import {
   type Task,
   type VolumePlace,
 } from "../../../shared/cluster/objects.ts";
+import { isTaskError } from "../../../shared/cluster/stored-texts.ts";
 import { failoverMsOf } from "../../../shared/cluster/tasks/failover.ts";
 import {
   hasEnded,
@@ -42,7 +43,6 @@ import {
 } from "../../local-volumes/volume-claims.ts";
 import { stoppingWritersBefore } from "../../orchestrator/placement/volume-guard.ts";
 import { unavailability } from "../../scheduler/filters.ts";
-import { AWAITS_HOME } from "../../scheduler/plan-schedule.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { type Cause, cause } from "../cause.ts";
 import { returnOrRemovalFix } from "../nodes/node-causes.ts";
@@ -153,7 +153,7 @@ function awaitingHome(
   const { state, err } = task.status;
   // A task that is bound to its node leaves it after its failover time, and its successor has this cause.
   const isBound = task.nodeID !== undefined && !Number.isFinite(failoverMsOf(task));
-  if (state !== "pending" || err === undefined || !(isBound || err.startsWith(AWAITS_HOME)))
+  if (state !== "pending" || err === undefined || !(isBound || isTaskError("awaitsHome", err)))
     return undefined;
   // The slot's previous task still has the port or the reservation.
   const isPrevious = (other: Task) =>

@@ -3,6 +3,7 @@
 import { onceForEach } from "../../../base/data/memo.ts";
 import type { Node, PortConfig } from "../../../shared/cluster/objects.ts";
 import { portsText } from "../../../shared/cluster/ports/port-texts.ts";
+import { portReasonKind } from "../../../shared/cluster/stored-texts.ts";
 import { keyOfSharer } from "../../../shared/mesh/mesh.ts";
 import { type Cause, cause } from "../cause.ts";
 import type { Subject } from "../subject.ts";
@@ -38,7 +39,7 @@ export function portCauses({ snapshot, service }: Subject): readonly Cause[] {
   const groups = Map.groupBy(found, ({ reason, nodes }) => `${reason} on ${namesOf(nodes)}`);
   return Array.from(groups, ([text, group]) => {
     const ports = group.map(({ port }) => port);
-    const isConflict = text.includes("in use");
+    const isConflict = group.some(({ reason }) => portReasonKind(reason) === "conflict");
     return cause({
       kind: isConflict ? "port-conflict" : "closed-port",
       severity: "failing",

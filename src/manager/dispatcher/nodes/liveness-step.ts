@@ -17,7 +17,7 @@ import { isDeepStrictEqual } from "node:util";
 import { unreachable } from "../../../base/assert.ts";
 import type { TaskID } from "../../../base/ids.ts";
 import { PROBE_TIMEOUT_MS } from "../../../base/net/endpoint-probe.ts";
-import { STATUS_MESSAGES } from "../../../shared/cluster/nodes/node-state.ts";
+import { STATUS_MESSAGES } from "../../../shared/cluster/stored-texts.ts";
 import { SUSPICION_MS_MIN } from "../../../shared/mesh/gossip-limits.ts";
 import { REJOIN_MS_MAX } from "../delay-plan.ts";
 import type { EndpointEvidence } from "../mesh/endpoint-state.ts";

@@ -1,8 +1,8 @@
 /** Tasks with data, whose node goes away. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { STATUS_MESSAGES } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Mount, ServiceSpec, Task } from "../../../shared/cluster/objects.ts";
+import { STATUS_MESSAGES } from "../../../shared/cluster/stored-texts.ts";
 import { hasEnded } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { SimulatedCluster } from "../testing/simulated-cluster.ts";
 

@@ -3,6 +3,7 @@ import { isTemporary, messageOf, NotFoundError } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
 import { architectureOf } from "../../../shared/cluster/nodes/architecture.ts";
 import type { ImageCopy, PinnedImage } from "../../../shared/cluster/objects.ts";
+import { architectureError } from "../../../shared/cluster/stored-texts.ts";
 import type { TaskAssignment } from "../../../shared/protocol/assignment.ts";
 import type { Engine } from "../../engine/engine.ts";
 import type { NodeImages } from "./node-images.ts";
@@ -56,10 +57,7 @@ export class TaskImage {
     if (pinnedImage.isSpare && (await images.has(name))) return name;
     if (pinnedImage.architecture !== architectureOf(machine)) {
       if (await images.has(name)) return name;
-      throw missing(
-        name,
-        `it was built for ${pinnedImage.architecture}, and this node is ${architectureOf(machine)}`,
-      );
+      throw missing(name, architectureError(pinnedImage.architecture, architectureOf(machine)));
     }
     try {
       return await this.#copy(images, name, pinnedImage, signal);

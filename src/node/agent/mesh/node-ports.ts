@@ -14,6 +14,7 @@ import {
   DYNAMIC_PORT_LAST,
 } from "../../../shared/cluster/ports/dynamic-ports.ts";
 import { type PublishAccess, publishAccess } from "../../../shared/cluster/ports/publish-labels.ts";
+import { PORT_REASONS } from "../../../shared/cluster/stored-texts.ts";
 import { keyOfPort, type MeshPort, portKey } from "../../../shared/mesh/mesh.ts";
 import type { HostPort } from "../../datapath/index.ts";
 import { type PortRequest, type PortResult, reservationKey } from "../../keeper/protocol.ts";
@@ -278,7 +279,7 @@ export class NodePorts {
 
   #conflictOf({ protocol, publishedPort = 0 }: PortConfig): ConflictError {
     const result = this.#resultOf({ protocol, port: publishedPort });
-    const reason = result?.state === "busy" ? result.reason : "address already in use";
+    const reason = result?.state === "busy" ? result.reason : PORT_REASONS.conflict;
     return new ConflictError(`port ${publishedPort}/${protocol}: ${reason}`);
   }
 

@@ -7,9 +7,10 @@ import {
   TASK_STATES,
   type TaskState,
 } from "../../../shared/cluster/objects.ts";
+import { UNHEALTHY } from "../../../shared/cluster/stored-texts.ts";
 import { mustStop } from "../../../shared/protocol/assignment.ts";
 import type { ContainerState } from "../../engine/engine.ts";
-import { DESTROYED, nextStep, type TaskStep, type TaskView, UNHEALTHY } from "./step.ts";
+import { DESTROYED, nextStep, type TaskStep, type TaskView } from "./step.ts";
 
 const created = { containerID: "c", taskID: "t", phase: "created", health: "none" } as const;
 const running = { ...created, phase: "running" } as const;

@@ -4,11 +4,11 @@
  * with Docker's messages.
  */
 import { isTaskStateAtLeast, isTerminal, type TaskState } from "../../../shared/cluster/objects.ts";
+import { exitError, TASK_ERRORS, UNHEALTHY } from "../../../shared/cluster/stored-texts.ts";
 import { mustStop } from "../../../shared/protocol/assignment.ts";
 import type { ContainerState } from "../../engine/engine.ts";
 import type { StopCause } from "./end-step.ts";
 
-export const UNHEALTHY = "dockerexec: unhealthy container";
 /** For a running task without its network. It cannot get another one. */
 export const CUT_OFF =
   "the task's network link was deleted on its host, and a running container cannot get another";
@@ -16,9 +16,6 @@ export const CUT_OFF =
 export const STOPPED =
   "task: interrupted by a restart of its container, its Docker Engine or its host";
 export const DESTROYED = "dockerexec: container destroyed";
-
-/** Precedes the Engine's error. */
-export const START_FAILED = "starting container failed: ";
 
 export interface TaskView {
   /** The last reported state. */
@@ -131,7 +128,7 @@ function nextWhileStarting(view: TaskView): TaskStep {
   if (container.phase === "exited") return ended(view, container);
   if (container.phase === "created") {
     if (container.error === undefined) return { kind: "start" };
-    return { kind: "report", state: "failed", err: `${START_FAILED}${container.error}` };
+    return { kind: "report", state: "failed", err: `${TASK_ERRORS.startFailed}${container.error}` };
   }
   if (container.health === "unhealthy") return { kind: "stop", cause: "failed check" };
   if (container.health === "starting" || !reachable || !serving) return WAIT;
@@ -157,7 +154,7 @@ function ended({ stopCause, unhealthy }: TaskView, container: ContainerState): T
   const code = container.exitCode ?? 0;
   const hasFailedCheck = stopCause === "failed check" || unhealthy;
   const cause = hasFailedCheck ? UNHEALTHY : container.error;
-  const err = `task: non-zero exit (${code})${cause === undefined ? "" : `: ${cause}`}`;
+  const err = exitError(code, cause);
   const failed = { kind: "report", state: "failed", err } as const;
   if (hasFailedCheck) return failed;
   // The task's work is not done. With the policy `on-failure` it would otherwise not return after the Engine's next

@@ -3,6 +3,7 @@
 import { type Clock, within } from "../../../base/clock.ts";
 import { isTemporary, messageOf, SystemError, UnavailableError } from "../../../base/errors.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
+import { TASK_ERRORS } from "../../../shared/cluster/stored-texts.ts";
 import { logFieldsOf } from "../../../shared/cluster/tasks/task-names.ts";
 import type { TaskAssignment } from "../../../shared/protocol/assignment.ts";
 import type { ContainerState, Engine } from "../../engine/engine.ts";
@@ -15,7 +16,6 @@ import {
 } from "./container-preparation.ts";
 import type { StopCause } from "./end-step.ts";
 import type { LocalStatus } from "./local-status.ts";
-import { START_FAILED } from "./step.ts";
 import { withLocalImage } from "./task-status.ts";
 import type { TaskWatches } from "./task-watches.ts";
 import type { TrafficWatch } from "./traffic-watch.ts";
@@ -183,7 +183,7 @@ export class TaskContainer {
           cause: error,
         });
       }
-      throw new SystemError(`${START_FAILED}${messageOf(error)}`, { cause: error });
+      throw new SystemError(`${TASK_ERRORS.startFailed}${messageOf(error)}`, { cause: error });
     }
   }
 

@@ -10,15 +10,15 @@ import type {
   TaskStatus,
 } from "../../../shared/cluster/objects.ts";
 import { isTaskStateAtLeast, isTerminal } from "../../../shared/cluster/objects.ts";
+import {
+  isTaskError,
+  isUnhealthyExit,
+  TASK_ERRORS,
+  withProxiedPortNames,
+} from "../../../shared/cluster/stored-texts.ts";
 import { hostPortsOf } from "./container-config.ts";
 import { missingKindOf } from "./findings/missing-kind.ts";
-import { type TaskStep, UNHEALTHY } from "./step.ts";
-
-/** Precedes the list of ports in the status message. */
-const IPV4_ALONE = "; IPv6 clients are relayed, as nothing listens on IPv6 at";
-
-/** Precedes the reason of a failed pull in `err`. */
-const LOCAL_IMAGE = "the pull failed, so the node's own image is used: ";
+import { type TaskStep } from "./step.ts";
 
 /** The container's part of a status. */
 export interface SeenContainer {
@@ -38,7 +38,7 @@ export function statusAfter(
   step: Extract<TaskStep, { kind: "report" }>,
   container: SeenContainer | undefined,
 ): TaskStatus {
-  const pullError = status.err?.startsWith(LOCAL_IMAGE) === true ? status.err : undefined;
+  const pullError = isTaskError("localImage", status.err) ? status.err : undefined;
   const { state, message = status.message, err = pullError, ...marks } = step;
   const { unhealthy, interrupted, unchecked } = marks;
   const {
@@ -83,12 +83,12 @@ export function withFindings(status: TaskStatus, change: FindingsChange): TaskSt
 
 /** Whether a failed health check can explain the status. */
 export function isAboutCheck({ state, unhealthy, err }: TaskStatus): boolean {
-  return state === "starting" || unhealthy === true || err?.endsWith(UNHEALTHY) === true;
+  return state === "starting" || unhealthy === true || isUnhealthyExit(err);
 }
 
 /** The status of a task whose image may be out of date. `err` has the reason until the task has another error. */
 export function withLocalImage(status: TaskStatus, reason: string): TaskStatus {
-  return { ...status, err: `${LOCAL_IMAGE}${reason}` };
+  return { ...status, err: `${TASK_ERRORS.localImage}${reason}` };
 }
 
 /** The status of a draining task. `err` has the text as well, because `service ps` shows it. */
@@ -125,8 +125,7 @@ export function withProxiedPorts(status: TaskStatus, ports: readonly PortConfig[
     (port) => port.protocol !== "sctp" && status.ipv6Ports?.includes(servedKey(port)) !== true,
   );
   const names = shortList(left.map(({ protocol, targetPort }) => `${targetPort}/${protocol}`));
-  const [before = ""] = status.message.split(IPV4_ALONE);
-  const message = left.length === 0 ? before : `${before}${IPV4_ALONE} ${names}`;
+  const message = withProxiedPortNames(status.message, left.length === 0 ? undefined : names);
   return message === status.message ? status : { ...status, message };
 }
 

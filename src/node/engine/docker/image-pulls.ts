@@ -5,6 +5,7 @@
 
 import type { Clock } from "../../../base/clock.ts";
 import { messageOf, NotFoundError, SystemError, UnavailableError } from "../../../base/errors.ts";
+import { PULL_ERRORS } from "../../../shared/cluster/stored-texts.ts";
 import {
   type DockerImage,
   decodePullProgress,
@@ -128,7 +129,7 @@ function isUnpublished(reference: ImageReference, local: DockerImage | undefined
 
 /** The task's error. It begins with Docker's text, unless the image may well exist. */
 function failureText(reference: ImageReference, reason: string): string {
-  const problem = UNAUTHORIZED.test(reason) ? "No access to image" : "No such image";
+  const problem = UNAUTHORIZED.test(reason) ? PULL_ERRORS.denied : PULL_ERRORS.missing;
   return `${problem}: ${formatImageReference(reference)} (${reason})`;
 }
 

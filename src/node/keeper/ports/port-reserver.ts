@@ -9,6 +9,7 @@ import type { Logger } from "../../../base/logger.ts";
 import { isOfIPv6 } from "../../../base/net/ip-address.ts";
 import { Serial } from "../../../base/serial.ts";
 import { shortList } from "../../../base/text/short-list.ts";
+import { PORT_REASONS } from "../../../shared/cluster/stored-texts.ts";
 import { reservationKey as keyOf, type PortRequest, type PortResult } from "../protocol.ts";
 import { ANY_IPV4, EVERYWHERE, type PortSocket } from "./binder.ts";
 import { addressesIn, type HostAddress } from "./host-addresses.ts";
@@ -266,9 +267,9 @@ function followsHost({ request, bound }: Entry): boolean {
 
 /** Each begins with the text of the system's own tools. */
 const REASONS: Readonly<Record<string, string>> = {
-  EADDRINUSE: "address already in use",
+  EADDRINUSE: PORT_REASONS.conflict,
   EACCES: "permission denied",
-  EMFILE: "too many open files: raise the keeper's limit (LimitNOFILE, ulimit -n)",
+  EMFILE: PORT_REASONS.fileLimit,
 };
 
 function reasonOf(error: unknown): string {

@@ -12,10 +12,16 @@ import { meantContainerLabel, meantLabel } from "./misspelled-keys.ts";
 
 /** The service's own labels come first, then its containers'. */
 export const serviceLabelProblems = onceForEach((spec: ServiceSpec): readonly string[] => [
-  ...Object.keys(spec.labels).flatMap((key) => serviceProblem(spec, key) ?? []),
-  ...routeProblemsOf(spec),
+  ...ownLabelProblems(spec),
   ...containerLabelProblems(spec.taskTemplate.containerSpec, spec.labels),
 ]);
+
+export function ownLabelProblems(spec: ServiceSpec): readonly string[] {
+  return [
+    ...Object.keys(spec.labels).flatMap((key) => serviceProblem(spec, key) ?? []),
+    ...routeProblemsOf(spec),
+  ];
+}
 
 /** Containers may have copies of their service's labels. */
 export function containerLabelProblems(

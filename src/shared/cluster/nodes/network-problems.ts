@@ -1,5 +1,6 @@
 /** Reads and writes a node's network problems together with their kinds. */
 import type { NetworkProblemKind, Node } from "../objects/node.ts";
+import { oldNetworkProblemKind } from "../stored-texts.ts";
 
 export interface NetworkProblem {
   readonly kind: NetworkProblemKind;
@@ -8,7 +9,10 @@ export interface NetworkProblem {
 
 export function networkProblemsOf(node: Node): readonly NetworkProblem[] {
   const { networkProblems = [], networkProblemKinds = {} } = node;
-  return networkProblems.map((text) => ({ kind: networkProblemKinds[text] ?? kindIn(text), text }));
+  return networkProblems.map((text) => ({
+    kind: networkProblemKinds[text] ?? oldNetworkProblemKind(text),
+    text,
+  }));
 }
 
 export function withNetworkProblems(node: Node, problems: readonly NetworkProblem[]): Node {
@@ -24,13 +28,4 @@ export function withNetworkProblems(node: Node, problems: readonly NetworkProble
 /** Whether the node runs although the leader does not reach it. Other nodes may still use its tasks. */
 export function hasBrokenPath(node: Node): boolean {
   return networkProblemsOf(node).some(({ kind }) => kind === "path");
-}
-
-const TUNNEL_TEXTS =
-  /: no tunnel$|^an MTU black hole |^\d+\/udp is closed from |^what it sends to /;
-
-/** A leader of 0.6.0 stores no kinds. These are its texts. */
-function kindIn(text: string): NetworkProblemKind {
-  if (text.startsWith("the network loses packets ")) return "loss";
-  return TUNNEL_TEXTS.test(text) ? "tunnel" : "other";
 }

@@ -107,5 +107,5 @@ it("no other function compares a node's stored message", () => {
       readFileSync(join(cwd, file), "utf8"),
     ),
   );
-  assert.deepEqual(readers, ["shared/cluster/nodes/node-state.ts"]);
+  assert.deepEqual(readers, ["shared/cluster/stored-texts.ts"]);
 });

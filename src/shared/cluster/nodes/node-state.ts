@@ -1,9 +1,10 @@
 /**
  * A node's state as the managers know it, and what that state means for a task on the node. The store has only Docker's
- * `ready`, `unknown` and `down`, with a message for users. `nodeStateOf` alone interprets that message.
+ * `ready`, `unknown` and `down`, with a message for users. `nodeStateOf` alone derives a state from both.
  */
 import { defined } from "../../../base/data/defined.ts";
 import type { Node, NodeStatus, Task } from "../objects.ts";
+import { statusMessageKind } from "../stored-texts.ts";
 
 /** A node's availability is a user's choice, and no part of its state. */
 export type NodeState =
@@ -30,13 +31,6 @@ interface WithoutSession {
   readonly survivingTasks?: readonly string[];
 }
 
-/** Managers of other releases store and read these texts too, so they must not change. */
-export const STATUS_MESSAGES = {
-  left: "the node left the swarm",
-  hung: "the node hangs: its kernel answers, its programs do not",
-  silentHost: "the node does not answer, and keeps its tasks for three heartbeat periods",
-} as const;
-
 type StoredState = Pick<Node, "description"> & { readonly status: Omit<NodeStatus, "addr"> };
 
 const READY: NodeState = { kind: "ready" };
@@ -45,15 +39,16 @@ export function nodeStateOf(node: StoredState | undefined): NodeState {
   if (node === undefined) return { kind: "removed" };
   const { state, message, lostTasks } = node.status;
   if (state === "ready") return READY;
-  if (state === "down" && message === STATUS_MESSAGES.left) return { kind: "left" };
-  const isHostSilent = message === STATUS_MESSAGES.silentHost;
+  const reason = statusMessageKind(message);
+  if (state === "down" && reason === "left") return { kind: "left" };
+  const isHostSilent = reason === "silentHost";
   if (node.description === undefined)
     return { kind: "never connected", hasTimedOut: state === "down" };
   const { runtimeProblem: engineProblem, survivingTasks } = node.description;
   if (state === "down") {
     return engineProblem !== undefined && message === engineProblem
       ? { kind: "Engine away", ...defined({ survivingTasks }) }
-      : { kind: "unreachable", isHung: message === STATUS_MESSAGES.hung };
+      : { kind: "unreachable", isHung: reason === "hung" };
   }
   const known: WithoutSession =
     engineProblem === undefined

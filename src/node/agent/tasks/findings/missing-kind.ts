@@ -1,10 +1,9 @@
 /** Recognizes what a node lacks in the error of a task that could not start. The texts are the Engine's and runc's. */
 import type { MissingKind } from "../../../../shared/cluster/objects.ts";
+import { lacksImage } from "../../../../shared/cluster/stored-texts.ts";
 
 /** The first entry counts whose parts are all in the error. */
 const ERRORS: readonly (readonly [MissingKind, ...string[]])[] = [
-  ["image", "no such image: "],
-  ["image", "no access to image: "],
   ["device", "error gathering device information"],
   ["device", "could not select device driver"],
   ["device", "failed to discover gpu vendor"],
@@ -24,6 +23,7 @@ const ERRORS: readonly (readonly [MissingKind, ...string[]])[] = [
 ];
 
 export function missingKindOf(error: string): MissingKind | undefined {
+  if (lacksImage(error)) return "image";
   const text = error.toLowerCase();
   return ERRORS.find(([, ...parts]) => parts.every((part) => text.includes(part)))?.[0];
 }

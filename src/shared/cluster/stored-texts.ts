@@ -1,0 +1,97 @@
+/**
+ * The only file that finds a kind in one of Weft's own sentences. Stored objects and nodes of 0.6.0 have these texts
+ * without a kind, so the texts must not change. Give a new message a field with its kind instead.
+ */
+import type { NetworkProblemKind } from "./objects/node.ts";
+
+/** Messages in a node's status. */
+export const STATUS_MESSAGES = {
+  left: "the node left the swarm",
+  hung: "the node hangs: its kernel answers, its programs do not",
+  silentHost: "the node does not answer, and keeps its tasks for three heartbeat periods",
+} as const;
+
+export function statusMessageKind(message = ""): keyof typeof STATUS_MESSAGES | "other" {
+  if (message === STATUS_MESSAGES.left) return "left";
+  if (message === STATUS_MESSAGES.hung) return "hung";
+  return message === STATUS_MESSAGES.silentHost ? "silentHost" : "other";
+}
+
+/** The beginnings of a task's error. */
+export const TASK_ERRORS = {
+  awaitsHome: "waiting for the node with its volume",
+  localImage: "the pull failed, so the node's own image is used: ",
+  startFailed: "starting container failed: ",
+  /** Only 0.2.0 and 0.3.0 begin an error with Go's text. */
+  oldTemplate: "template: ",
+} as const;
+
+export function isTaskError(kind: keyof typeof TASK_ERRORS, err = ""): boolean {
+  return err.startsWith(TASK_ERRORS[kind]);
+}
+
+export const UNHEALTHY = "dockerexec: unhealthy container";
+
+export function exitError(code: number, cause?: string): string {
+  return `task: non-zero exit (${code})${cause === undefined ? "" : `: ${cause}`}`;
+}
+
+export function isPlainExit(code: number, err = ""): boolean {
+  return err === exitError(code);
+}
+
+export function isUnhealthyExit(err = ""): boolean {
+  return err.endsWith(UNHEALTHY);
+}
+
+/** The beginnings of a failed pull's error. */
+export const PULL_ERRORS = { missing: "No such image", denied: "No access to image" } as const;
+
+export function lacksImage(err: string): boolean {
+  const text = err.toLowerCase();
+  return Object.values(PULL_ERRORS).some((words) => text.includes(`${words.toLowerCase()}: `));
+}
+
+export function architectureError(ofImage: string, ofNode: string): string {
+  return `it was built for ${ofImage}, and this node is ${ofNode}`;
+}
+
+export function nodeArchitectureIn(err: string): string | undefined {
+  return /and this node is (\w+)/.exec(err)?.[1];
+}
+
+const PROXIED_PORTS = "; IPv6 clients are relayed, as nothing listens on IPv6 at";
+
+/** Replaces the list of ports at the end of a task's message. */
+export function withProxiedPortNames(message: string, names: string | undefined): string {
+  const [before = ""] = message.split(PROXIED_PORTS);
+  return names === undefined ? before : `${before}${PROXIED_PORTS} ${names}`;
+}
+
+/** Why a node cannot reserve a published port. */
+export const PORT_REASONS = {
+  conflict: "address already in use",
+  fileLimit: "too many open files: raise the keeper's limit (LimitNOFILE, ulimit -n)",
+} as const;
+
+export function portReasonKind(reason: string): keyof typeof PORT_REASONS | "other" {
+  if (reason.startsWith("too many open files")) return "fileLimit";
+  return reason.includes("in use") ? "conflict" : "other";
+}
+
+const TUNNEL_TEXTS =
+  /: no tunnel$|^an MTU black hole |^\d+\/udp is closed from |^what it sends to /;
+
+/** A leader of 0.6.0 stores a network problem without its kind. */
+export function oldNetworkProblemKind(text: string): NetworkProblemKind {
+  if (text.startsWith("the network loses packets ")) return "loss";
+  return TUNNEL_TEXTS.test(text) ? "tunnel" : "other";
+}
+
+const OPEN_PORTS =
+  /^(?:start its daemon, or )?open (\d+\/\w+(?: and \d+\/\w+)?) in [\w' ]*firewall/;
+
+/** The doctor of 0.6.0 names closed ports only in its advice. */
+export function oldClosedPorts(advice = ""): readonly string[] {
+  return OPEN_PORTS.exec(advice)?.[1]?.split(" and ") ?? [];
+}
