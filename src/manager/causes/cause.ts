@@ -72,6 +72,8 @@ export interface Cause {
   readonly problem: string;
   /** The advice, in whole sentences. Empty if none is known. */
   readonly fix: string;
+  /** The advice has a command that changes the service's spec. That also starts its ended tasks again. */
+  readonly changesSpec?: true;
   /** Without a fix: what was checked. */
   readonly checked?: string;
   /**

@@ -628,3 +628,24 @@ it("a failure after a long life is over in ten minutes", async () => {
   assert.equal((await examine(web(), tasks, { afterMs: 599_000 })).condition, "warning");
   assert.equal((await examine(web(), tasks, { afterMs: 601_000 })).condition, "healthy");
 });
+
+it("the advice for a wrong label has the flag of the label's place", async () => {
+  const containerSpec = { image: "nginx", labels: { "weft.hold": "true" } };
+  const spec = { labels: { "weft.drain.timeout": "container label x" } };
+  const { causes } = await examine(web({ spec, task: { containerSpec } }), [{}]);
+  assert.deepEqual(
+    causes.map(({ fix }) => /--\S+/.exec(fix)?.[0]),
+    ["--label-rm", "--container-label-rm"],
+  );
+});
+
+it("a stack's service gets a reminder only if the advice changes its spec", async () => {
+  const remarksFor = async (constraint: string) => {
+    const spec = { labels: { "com.docker.stack.namespace": "shop" } };
+    const service = web({ spec, task: { placement: { constraints: [constraint] } } });
+    return (await examine(service, [{ state: "pending", status: { err: "no suitable node" } }]))
+      .remarks;
+  };
+  assert.match((await remarksFor("node.role==master")).join(), /same change in the stack file/);
+  assert.deepEqual(await remarksFor("node.labels.zone==east"), []);
+});

@@ -54,9 +54,11 @@ export function absenceCauses({ snapshot, service, slots, running }: Subject): r
         kind: "node-down",
         severity: isCovered ? "warning" : "failing",
         problem: `${wait} (${absence})`,
-        fix: stays
+        ...(stays
           ? stayFix(snapshot, first, home)
-          : `${lossWarning(snapshot, first, home)}${nodeFix}${wayOut(snapshot, service, nodes)}`,
+          : {
+              fix: `${lossWarning(snapshot, first, home)}${nodeFix}${wayOut(snapshot, service, nodes)}`,
+            }),
         ...concerning(tasks),
       });
     },

@@ -9,7 +9,7 @@ import {
   type Mount,
   type PayloadKind,
 } from "../../../shared/cluster/objects.ts";
-import { update } from "../commands.ts";
+import { type Advice, advice, update } from "../commands.ts";
 import { captured, type Evidence, type Reason } from "./reason.ts";
 
 interface PayloadFile extends FileTarget {
@@ -90,7 +90,7 @@ function accessReason(evidence: Evidence, line: string): Reason | undefined {
   if (!readOnly) return undefined;
   return {
     problem: "the program writes to its root file system, which is read-only",
-    fix: `Mount a volume or a tmpfs where it writes, or run ${update(evidence.service.spec, "--read-only=false")}.`,
+    ...advice`Mount a volume or a tmpfs where it writes, or run ${update(evidence.service.spec, "--read-only=false")}.`,
   };
 }
 
@@ -109,7 +109,7 @@ function unreadable(evidence: Evidence, file: PayloadFile): Reason {
     : { ...file, mode: file.mode | 0o444 };
   return {
     problem: `${userText(user)} cannot read the ${file.kind} ${file.source}, which has the owner ${file.uid || 0} and the mode ${octal(file.mode)}`,
-    fix: replaced(evidence, right),
+    ...replaced(evidence, right),
   };
 }
 
@@ -120,7 +120,7 @@ function notExecutable(
   mount: Mount | undefined,
 ): Reason {
   const problem = "the command's file is not executable";
-  if (file !== undefined) return { problem, fix: replaced(evidence, { ...file, mode: 0o555 }) };
+  if (file !== undefined) return { problem, ...replaced(evidence, { ...file, mode: 0o555 }) };
   if (mount?.type !== "bind" || path.includes("..")) {
     return { problem, fix: "Make it executable with chmod +x, and build the image again." };
   }
@@ -177,7 +177,9 @@ function readOnlyMount(
   );
   return {
     problem: `the program writes to ${target}, which is mounted read-only`,
-    fix: isPlain ? `Run ${writable}.` : "Remove the option readonly or ro from that mount.",
+    ...(isPlain
+      ? advice`Run ${writable}.`
+      : { fix: "Remove the option readonly or ro from that mount." }),
   };
 }
 
@@ -192,7 +194,7 @@ function missingSecret({ snapshot, service, task, lines }: Evidence): Reason | u
   if (files.some((file) => file.path === path)) return undefined;
   const problem = `the program reads ${path}, and the service has no secret there`;
   if (snapshot.list("secret").some(({ spec }) => spec.name === name)) {
-    return { problem, fix: `Run ${update(service.spec, "--secret-add", name)}.` };
+    return { problem, ...advice`Run ${update(service.spec, "--secret-add", name)}.` };
   }
   const others =
     files.length === 0
@@ -204,9 +206,9 @@ function missingSecret({ snapshot, service, task, lines }: Evidence): Reason | u
 function replaced(
   { service }: Evidence,
   { kind, source, name, uid, gid, mode }: PayloadFile,
-): string {
+): Advice {
   const value = `source=${source},target=${name},uid=${uid || 0},gid=${gid || 0},mode=${octal(mode)}`;
-  return `Run ${update(service.spec, `--${kind}-rm`, source, `--${kind}-add`, value)}.`;
+  return advice`Run ${update(service.spec, `--${kind}-rm`, source, `--${kind}-add`, value)}.`;
 }
 
 function userText(user: string | undefined): string {

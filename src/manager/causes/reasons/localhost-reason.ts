@@ -2,6 +2,7 @@
 
 import { isOnHostNetwork } from "../../../shared/cluster/networks/predefined-networks.ts";
 import { isTerminal, type Service } from "../../../shared/cluster/objects.ts";
+import { joinAdvice } from "../commands.ts";
 import { someOf } from "../words.ts";
 import {
   type Attempt,
@@ -50,7 +51,7 @@ export function localhostReason(evidence: Evidence, attempt: Attempt): Reason | 
   const right = { host: peer.service.spec.name, port: targetOf(peer.service, port) ?? port };
   return {
     problem,
-    fix: `${replacement(service, wrong, right)} ${joining(evidence, peer)}`.trim(),
+    ...joinAdvice([replacement(service, wrong, right), joining(evidence, peer)]),
   };
 }
 

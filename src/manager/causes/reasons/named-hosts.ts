@@ -3,7 +3,7 @@
 import { onceForEach } from "../../../base/data/memo.ts";
 import { UNRESOLVED_HOST } from "../../../base/text/unresolved-host.ts";
 import type { ContainerSpec, Service } from "../../../shared/cluster/objects.ts";
-import { update } from "../commands.ts";
+import { type Advice, advice, update } from "../commands.ts";
 
 export interface NamedHost {
   /** A name in lower case, or an address. */
@@ -75,7 +75,7 @@ const PLAIN_VARIABLE = /^(\w+=(?:[a-z]+:\/\/)?)([\w.-]+)(?::(\d+))?(\/?)$/;
 const ABOUT_HOST = /HOST|ADDR|SERVER|UPSTREAM|BACKEND|:/;
 
 /** The advice to name another host or port. */
-export function replacement({ spec }: Service, wrong: NamedHost, right: NamedHost): string {
+export function replacement({ spec }: Service, wrong: NamedHost, right: NamedHost): Advice {
   const { containerSpec } = spec.taskTemplate;
   const changes = (containerSpec.env ?? []).flatMap((variable) => {
     const [, start, host = "", port, end] = PLAIN_VARIABLE.exec(variable) ?? [];
@@ -86,10 +86,10 @@ export function replacement({ spec }: Service, wrong: NamedHost, right: NamedHos
     if (named(host).host !== wrong.host || !isWrongPort || !ABOUT_HOST.test(variable)) return [];
     return `${start}${hostText(named(right.host, port && (right.port ?? port)))}${end}`;
   });
-  const advice = `Use ${hostText(right)} in place of ${hostText(wrong)}`;
+  const use = `Use ${hostText(right)} in place of ${hostText(wrong)}`;
   return changes.length === 1
-    ? `${advice}: run ${update(spec, "--env-add", ...changes)}.`
-    : `${advice} in the program's variables, command or configuration.`;
+    ? advice`${use}: run ${update(spec, "--env-add", ...changes)}.`
+    : { fix: `${use} in the program's variables, command or configuration.` };
 }
 
 function settingsOf({ env = [], command = [], args = [] }: ContainerSpec): readonly string[] {

@@ -12,7 +12,7 @@ import {
 } from "../../../shared/cluster/objects.ts";
 import { stackOf } from "../../../shared/cluster/services/start-order.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { update } from "../commands.ts";
+import { advice, joinAdvice, update } from "../commands.ts";
 import { someOf } from "../words.ts";
 import { localhostReason } from "./localhost-reason.ts";
 import {
@@ -60,8 +60,8 @@ function reasonOf(evidence: Evidence, attempt: Attempt): Reason | undefined {
   if (!isInternalName(attempt.host) || isKnownOtherwise(evidence, attempt)) return undefined;
   if (attempt.host !== HOST_NAME) return nameReason(evidence, attempt);
   const problem = `it asks for ${HOST_NAME}, which only Docker Desktop knows`;
-  const fix = `Run ${update(evidence.service.spec, "--host-add", `${HOST_NAME}:host-gateway`)}.`;
-  return attempt.hasFailed ? { problem, fix } : remark(problem);
+  const fix = advice`Run ${update(evidence.service.spec, "--host-add", `${HOST_NAME}:host-gateway`)}.`;
+  return attempt.hasFailed ? { problem, ...fix } : remark(problem);
 }
 
 function isKnownOtherwise({ snapshot, service }: Evidence, { host, hasFailed }: Attempt): boolean {
@@ -100,7 +100,7 @@ function nameReason(evidence: Evidence, attempt: Attempt): Reason | undefined {
   const isNeighbour = sharesNetwork(evidence, peerOf(snapshot, peer.service));
   return isNeighbour
     ? misnamed(evidence, attempt.host, peerOf(snapshot, peer.service))
-    : { problem, fix: joining(evidence, peer) };
+    : { problem, ...joining(evidence, peer) };
 }
 
 function withoutTasks(host: string): string {
@@ -123,7 +123,7 @@ function domainReason(evidence: Evidence, attempt: Attempt): Reason | undefined 
     if (peer.service.id === service.id) return undefined;
     if (sharesNetwork(evidence, peer)) return serverReason(evidence, peer.service, attempt);
     const problem = `${service.spec.name} asks for ${host}, and is not in the network ${domain}`;
-    return { problem, fix: joining(evidence, peer) };
+    return { problem, ...joining(evidence, peer) };
   }
   // The network "shop_back" may be meant by "shop" or "back".
   const isOfNetwork = snapshot
@@ -186,7 +186,7 @@ function misnamed(
   const right = name.startsWith("tasks.") ? `tasks.${known}` : known;
   return {
     problem: `${service.spec.name} asks for ${name}, and no service in its networks has that name; the nearest is ${right}`,
-    fix: `${replacement(service, named(name), named(right))} ${joining(evidence, peer)}`.trim(),
+    ...joinAdvice([replacement(service, named(name), named(right)), joining(evidence, peer)]),
   };
 }
 
@@ -233,7 +233,7 @@ function serverReason(evidence: Evidence, server: Service, attempt: Attempt): Re
   if (target !== undefined) {
     return {
       problem: `${connects}, a published port; between services the target port ${target} applies`,
-      fix: instead(target),
+      ...instead(target),
     };
   }
   const running = snapshot
@@ -260,7 +260,7 @@ function serverReason(evidence: Evidence, server: Service, attempt: Attempt): Re
   }
   return {
     problem: `${connects}, but ${server.spec.name} listens on ${someOf(open.map(String))}`,
-    fix: more.length === 0 ? instead(only) : "Use one of these ports.",
+    ...(more.length === 0 ? instead(only) : { fix: "Use one of these ports." }),
   };
 }
 
@@ -277,8 +277,10 @@ function absentServer(
       (one) => one.desiredState === "running" && !one.status.err && !one.orchestration?.failures,
     );
   if (!hasFailed || isStarting) return remark(problem);
-  const fix = isStopped
-    ? `Run ${update(spec, "--replicas", 1)}.`
-    : `Repair that service first: ${command("weft", "why", spec.name)} has its cause.`;
-  return { problem, fix };
+  return isStopped
+    ? { problem, ...advice`Run ${update(spec, "--replicas", 1)}.` }
+    : {
+        problem,
+        fix: `Repair that service first: ${command("weft", "why", spec.name)} has its cause.`,
+      };
 }

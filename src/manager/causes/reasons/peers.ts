@@ -9,7 +9,7 @@ import { targetPortsOf } from "../../../shared/cluster/ports/target-ports.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { serviceNetworks } from "../../store/queries/service-networks.ts";
 import type { Snapshot } from "../../store/store.ts";
-import { update } from "../commands.ts";
+import { type Advice, advice, update } from "../commands.ts";
 import type { Evidence } from "./reason.ts";
 
 export interface Peer {
@@ -62,20 +62,22 @@ export function sharesNetwork({ snapshot, service }: Evidence, { networks }: Pee
 }
 
 /** The advice that gives both a network. Empty if they have one. */
-export function joining(evidence: Evidence, peer: Peer): string {
-  if (sharesNetwork(evidence, peer)) return "";
+export function joining(evidence: Evidence, peer: Peer): Advice {
+  if (sharesNetwork(evidence, peer)) return { fix: "" };
   const [own, other] = [evidence.service.spec, peer.service.spec];
   const onHost = [own, other].find(({ taskTemplate }) => isOnHostNetwork(taskTemplate));
   if (onHost !== undefined) {
-    return `Names of services do not work in the host's network, which ${onHost.name} uses. Connect to a node's address and a published port.`;
+    return {
+      fix: `Names of services do not work in the host's network, which ${onHost.name} uses. Connect to a node's address and a published port.`,
+    };
   }
   const [theirs] = peer.networks;
-  if (theirs !== undefined) return `Run ${update(own, "--network-add", theirs.spec.name)}.`;
+  if (theirs !== undefined) return advice`Run ${update(own, "--network-add", theirs.spec.name)}.`;
   const [ours] = peerOf(evidence.snapshot, evidence.service).networks;
-  if (ours !== undefined) return `Run ${update(other, "--network-add", ours.spec.name)}.`;
+  if (ours !== undefined) return advice`Run ${update(other, "--network-add", ours.spec.name)}.`;
   const name = `${other.name}-net`;
-  const additions = [other, own].map((spec) => update(spec, "--network-add", name));
-  return `Run ${command("docker", "network", "create", "--driver", "overlay", name)}, then ${additions.join(" and ")}.`;
+  const added = (spec: typeof own) => update(spec, "--network-add", name);
+  return advice`Run ${command("docker", "network", "create", "--driver", "overlay", name)}, then ${added(other)} and ${added(own)}.`;
 }
 
 /** The ports of servers that services seldom publish, by the name of their image. */

@@ -3,7 +3,7 @@
 import { command, commandLine } from "../../../base/text/shell-command.ts";
 import { isOnHostNetwork } from "../../../shared/cluster/networks/predefined-networks.ts";
 import { architectureOf } from "../../../shared/cluster/nodes/architecture.ts";
-import { update } from "../commands.ts";
+import { advice, update } from "../commands.ts";
 import { nodeOf } from "../subject.ts";
 import { payloadFiles } from "./file-reasons.ts";
 import { captured, type Evidence, type Reason, remark } from "./reason.ts";
@@ -116,7 +116,7 @@ function unsetVariable({ service, task, lines }: Evidence): Reason | undefined {
   if (name === undefined || isSet) return undefined;
   return {
     problem: `the program needs the variable ${name}, which has no value`,
-    fix: `Run ${update(service.spec, "--env-add", `${name}=VALUE`)}.`,
+    ...advice`Run ${update(service.spec, "--env-add", `${name}=VALUE`)}.`,
   };
 }
 
@@ -129,7 +129,7 @@ function exhausted({ service, task, lines }: Evidence): Reason | undefined {
   ) {
     return {
       problem: `the task reaches its limit of ${pids} processes`,
-      fix: `Raise the limit, or remove it with ${update(service.spec, "--limit-pids", 0)}.`,
+      ...advice`Raise the limit, or remove it with ${update(service.spec, "--limit-pids", 0)}.`,
     };
   }
   if (!isOnHostNetwork(task.spec) || !/address (?:already )?in use/i.test(log)) return undefined;

@@ -3,7 +3,7 @@
 import { defined } from "../../../base/data/defined.ts";
 import { isTerminal, type Task } from "../../../shared/cluster/objects.ts";
 import { type Cause, type CauseKind, cause } from "../cause.ts";
-import { hasUpdate } from "../commands.ts";
+import { joinAdvice } from "../commands.ts";
 import { isHarmful } from "../judgement.ts";
 import { concerning, nodeOf, type Subject } from "../subject.ts";
 import { isEndedRun, logOf } from "../tasks/task-failure.ts";
@@ -44,10 +44,9 @@ export function withReasons(subject: Subject, failures: readonly Cause[]): reado
   );
   const found = [...ended, ...live].flatMap((task) => reasonsOf(subject, task));
   const problems = found.filter(({ reason }) => reason.harm !== "none");
-  const texts = [...new Set(problems.map(({ reason }) => reason.problem))];
+  const texts = new Set(problems.map(({ reason }) => reason.problem));
   const remarks = found.filter(
-    ({ reason }) =>
-      reason.harm === "none" && !texts.some((text) => text.startsWith(reason.problem)),
+    ({ reason }) => reason.harm === "none" && !texts.has(reason.problem),
   );
   const groups = Map.groupBy(
     [...problems, ...remarks],
@@ -70,7 +69,7 @@ export function withReasons(subject: Subject, failures: readonly Cause[]): reado
       problem: reason.problem,
       fix: isConfirmed || reason.fix === "" ? reason.fix : `${reason.fix} ${IF_UNUSED}`,
       ...concerning(tasks),
-      ...defined({ output, harm }),
+      ...defined({ output, harm, changesSpec: reason.changesSpec }),
     });
   });
   const confirmed = problems.filter(({ reason }) => !reason.isFromSettings);
@@ -103,7 +102,7 @@ function joined(reason: Cause, crash: Cause): Cause {
   return {
     ...crash,
     problem: `${reason.problem}; ${crash.problem}`,
-    fix: `${reason.fix} ${crash.fix}`.trim(),
+    ...joinAdvice([reason, crash]),
   };
 }
 
@@ -122,6 +121,7 @@ function explained(failure: Cause, reason: Reason | undefined): Cause {
   if (reason === undefined) return failure;
   const { checked, ...rest } = failure;
   const isReplaced =
-    failure.kind === "unhealthy" || (checked !== undefined && hasUpdate(reason.fix));
-  return isReplaced ? { ...rest, fix: "" } : rest;
+    failure.kind === "unhealthy" || (checked !== undefined && reason.changesSpec === true);
+  const { changesSpec: _replaced, ...facts } = rest;
+  return isReplaced ? { ...facts, fix: "" } : rest;
 }

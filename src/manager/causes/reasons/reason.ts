@@ -3,7 +3,7 @@ import type { Task } from "../../../shared/cluster/objects.ts";
 import type { Cause } from "../cause.ts";
 import type { Subject } from "../subject.ts";
 
-export interface Reason extends Pick<Cause, "problem" | "fix" | "harm"> {
+export interface Reason extends Pick<Cause, "problem" | "fix" | "changesSpec" | "harm"> {
   /** No failed attempt confirms it. */
   readonly isFromSettings?: boolean;
 }

@@ -14,7 +14,7 @@ import {
   routeNames,
 } from "../../../shared/cluster/routes/http-labels.ts";
 import { type Cause, cause } from "../cause.ts";
-import { update } from "../commands.ts";
+import { type Advice, advice, update } from "../commands.ts";
 import { isHarmful } from "../judgement.ts";
 import type { Subject } from "../subject.ts";
 import { namesOf, someOf } from "../words.ts";
@@ -67,7 +67,7 @@ function adviceOf(
   { spec }: Service,
   route: HttpRoute,
   kind: FailingRoute["kind"],
-): Pick<Cause, "fix" | "checked"> {
+): Advice & Pick<Cause, "checked"> {
   if (kind === "erring") {
     const logs = command("docker", "service", "logs", spec.name);
     return { fix: `The program sends these errors itself. Look for their reason with ${logs}.` };
@@ -82,7 +82,5 @@ function adviceOf(
     return { fix: "", checked: "the tasks accept TLS" };
   const [scheme, speech] = route.scheme === "https" ? ["http", "plain HTTP"] : ["https", "HTTPS"];
   const label = `${keyIn(route, LABELS.httpScheme)}=${scheme}`;
-  return {
-    fix: `If the program speaks ${speech} at that port, run ${update(spec, "--label-add", label)}.`,
-  };
+  return advice`If the program speaks ${speech} at that port, run ${update(spec, "--label-add", label)}.`;
 }

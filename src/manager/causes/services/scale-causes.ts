@@ -5,6 +5,7 @@ import type { Autoscaling, Service } from "../../../shared/cluster/objects.ts";
 import { replicasOf, scalePolicyOf } from "../../../shared/cluster/services/scale-labels.ts";
 import { pauseOf } from "../../autoscaler/decide.ts";
 import { type Cause, cause } from "../cause.ts";
+import { advice, update } from "../commands.ts";
 import { counted } from "../words.ts";
 
 /** Undefined unless the replicas follow the load. */
@@ -47,7 +48,7 @@ export function scaleCauses({ spec, autoscaling }: Service): readonly Cause[] {
     obstacle.kind === "no-room"
       ? {
           problem: `the load needs more replicas, but the cluster has no room: ${obstacle.refusal}`,
-          fix: `Add a node, or relax the service's reservations or placement. To accept the present number, run ${command("docker", "service", "update", "--label-add", `${LABELS.scaleMax.name}=${replicasOf(spec)}`, spec.name)}.`,
+          ...advice`Add a node, or relax the service's reservations or placement. To accept the present number, run ${update(spec, "--label-add", `${LABELS.scaleMax.name}=${replicasOf(spec)}`)}.`,
         }
       : {
           problem:

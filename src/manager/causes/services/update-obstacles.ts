@@ -14,7 +14,7 @@ import { FreedRoom } from "../../scheduler/freed-room.ts";
 import { holdsRoom } from "../../scheduler/node-info.ts";
 import type { Snapshot } from "../../store/store.ts";
 import type { Cause } from "../cause.ts";
-import { update } from "../commands.ts";
+import { advice, update } from "../commands.ts";
 import { nodeOf, type Subject } from "../subject.ts";
 
 /** The refused task for which the update waits. A wait for the room of a stopping predecessor is part of the update. */
@@ -49,6 +49,6 @@ export function withOrderFix(subject: Subject, causes: readonly Cause[]): readon
     const room = new FreedRoom(snapshot, (each) => each !== old && holdsRoom(each));
     return room.fits({ ...task, nodeID: old.nodeID });
   };
-  const fix = `The old task has what the new one needs, and start-first keeps it running. Run ${update(service.spec, "--update-order", "stop-first")}.`;
-  return causes.map((one) => (awaitsPredecessor(one) ? { ...one, fix } : one));
+  const fix = advice`The old task has what the new one needs, and start-first keeps it running. Run ${update(service.spec, "--update-order", "stop-first")}.`;
+  return causes.map((one) => (awaitsPredecessor(one) ? { ...one, ...fix } : one));
 }

@@ -4,7 +4,7 @@ import { command } from "../../../base/text/shell-command.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
 import { shortID, shortTaskName } from "../../../shared/cluster/tasks/task-names.ts";
 import { type Cause, cause } from "../cause.ts";
-import { update } from "../commands.ts";
+import { advice, update } from "../commands.ts";
 import { concerning, nodeOf, type Subject } from "../subject.ts";
 import { nodeName } from "../words.ts";
 
@@ -37,7 +37,7 @@ export function disconnectionCauses(
           kind: "disconnected",
           severity: running.every((other) => hasLeft(other, network.id)) ? "failing" : "warning",
           problem: `the container of ${shortTaskName(task)} is disconnected from network ${network.name}`,
-          fix: `Replace the task with ${update(service.spec, "--force")}.`,
+          ...advice`Replace the task with ${update(service.spec, "--force")}.`,
           ...concerning([task]),
         }),
       ),

@@ -12,7 +12,6 @@ import { dueMsOf, failuresBefore, hasFailed } from "../../orchestrator/slots/res
 import { isEndedByPolicy } from "../../orchestrator/slots/restart-policy.ts";
 import { isCanary, type Slot } from "../../orchestrator/slots/slots.ts";
 import { type Cause, cause } from "../cause.ts";
-import { hasUpdate } from "../commands.ts";
 import { isHarmful } from "../judgement.ts";
 import { concerning, merged, nodeOf, type Subject } from "../subject.ts";
 import { type Failure, failedCheck, failureOf, isEndedRun, outOfMemory } from "./task-failure.ts";
@@ -118,7 +117,7 @@ function causeOf(subject: Subject, group: readonly FailingSlot[]): Cause {
       ...(isFinal ? [policyText(worst.tasks[0])] : []),
     ].join(", "),
     ...present({ checked: failure.fix === "" ? CHECKED : "" }),
-    fix: isFinal && !hasUpdate(failure.fix) ? `${failure.fix} ${again}`.trim() : failure.fix,
+    fix: isFinal && !failure.changesSpec ? `${failure.fix} ${again}`.trim() : failure.fix,
     ...concerning(group.flatMap(({ tasks }) => tasks)),
   });
 }

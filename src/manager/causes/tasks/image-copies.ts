@@ -28,10 +28,14 @@ export function imageCauses({ spec, previousSpec, imageProblems = {} }: Service)
     const image = template === present ? `the image ${name}` : `the earlier image ${name}`;
     const lost = {
       problem: `no reachable node has ${image}, which ${template === present ? "new tasks need" : "a rollback needs"}`,
-      fix:
-        template === present
-          ? `Bring back a node that has it. Or build or load it on a manager, and deploy there again or run ${command("docker", "service", "update", "--image", name)}.`
-          : "Bring back a node that has it, or do not roll back. The next update ends this warning.",
+      ...(template === present
+        ? {
+            fix: `Bring back a node that has it. Or build or load it on a manager, and deploy there again or run ${command("docker", "service", "update", "--image", name)}.`,
+            changesSpec: true as const,
+          }
+        : {
+            fix: "Bring back a node that has it, or do not roll back. The next update ends this warning.",
+          }),
     };
     const unarchived = {
       problem: `no node has an archive of ${image}, so a prune can remove its last copy`,

@@ -17,7 +17,7 @@ import { isPending, nodeInfosOf } from "../../scheduler/plan-schedule.ts";
 import { VolumeUses } from "../../scheduler/volume-uses.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { type Cause, cause } from "../cause.ts";
-import { update } from "../commands.ts";
+import { type Advice, advice, joinAdvice, update } from "../commands.ts";
 import { returnFix, returnOrRemovalFix } from "../nodes/node-causes.ts";
 import { isGlobal, isMeantForNoNode, nodeOf, type Subject } from "../subject.ts";
 import { namesOf, nodeName } from "../words.ts";
@@ -151,23 +151,19 @@ function explained(
   return {
     kind: "no-suitable-node",
     problem: `${beginning}: ${reasons.join("; ")}`,
-    fix: [...new Set(advised.map(({ fix }) => fix))].join(" "),
+    ...joinAdvice(advised),
     nodeIDs: [...new Set(refusals.map(({ node }) => node.id))],
   } as const;
 }
 
 /** Each reason continues with "on n1, n2". */
-function wordsOf(
-  subject: Subject,
-  obstacle: Obstacle,
-  node: Node,
-): { reason: string; fix: string } {
+function wordsOf(subject: Subject, obstacle: Obstacle, node: Node): Advice & { reason: string } {
   const {
     service: { spec },
     running,
   } = subject;
   const lower = (option: string) =>
-    `Lower ${option}, stop other services, or add a node. To reserve nothing, run ${update(spec, option, 0)}.`;
+    advice`Lower ${option}, stop other services, or add a node. To reserve nothing, run ${update(spec, option, 0)}.`;
   switch (obstacle.kind) {
     case "state":
       return { reason: `the state is ${obstacle.state}`, fix: returnFix(node) };
@@ -179,12 +175,12 @@ function wordsOf(
     case "memory":
       return {
         reason: `less than ${bytesText(obstacle.bytes)} of memory is unreserved`,
-        fix: lower("--reserve-memory"),
+        ...lower("--reserve-memory"),
       };
     case "cpu":
       return {
         reason: `less than ${obstacle.nanoCPUs / 1e9} CPUs are unreserved`,
-        fix: lower("--reserve-cpu"),
+        ...lower("--reserve-cpu"),
       };
     case "generic":
       return {
@@ -204,7 +200,7 @@ function wordsOf(
     case "constraint":
       return {
         reason: `the constraint ${obstacle.expression} is not met`,
-        fix: constraintFix(subject, obstacle.expression, node),
+        ...constraintFix(subject, obstacle.expression, node),
       };
     case "platform":
       return {
@@ -224,15 +220,14 @@ function wordsOf(
     case "host-port":
       return {
         reason: `another task has the host-mode port ${obstacle.port}`,
-        fix:
-          running.some(({ nodeID }) => nodeID === node.id) && spec.mode.replicated
-            ? `A host-mode port allows one task on each node. Publish the port in the mesh, or run ${update(spec, "--replicas", running.length)}.`
-            : "Publish another port, or stop the other service that has this one.",
+        ...(running.some(({ nodeID }) => nodeID === node.id) && spec.mode.replicated
+          ? advice`A host-mode port allows one task on each node. Publish the port in the mesh, or run ${update(spec, "--replicas", running.length)}.`
+          : { fix: "Publish another port, or stop the other service that has this one." }),
       };
     case "max-replicas":
       return {
         reason: `--replicas-max-per-node ${obstacle.limit} is reached`,
-        fix: `Use fewer replicas, add a node, or remove the limit with ${update(spec, "--replicas-max-per-node", 0)}.`,
+        ...advice`Use fewer replicas, add a node, or remove the limit with ${update(spec, "--replicas-max-per-node", 0)}.`,
       };
     case "unusable-copy":
       return {
@@ -273,20 +268,24 @@ function canBeMet(expression: string, node: Node): boolean {
   return key.toLowerCase() === "node.role" ? meantRole(value) === undefined : isKnownKey(key, node);
 }
 
-function constraintFix({ service: { spec } }: Subject, expression: string, node: Node): string {
+function constraintFix({ service: { spec } }: Subject, expression: string, node: Node): Advice {
   const [key, value] = sidesOf(expression);
   if (!isKnownKey(key, node)) {
-    return `Correct the unknown key ${key}. Keys are node.labels.NAME, engine.labels.NAME, node.hostname, node.role, node.id, node.ip, node.platform.os and node.platform.arch.`;
+    return {
+      fix: `Correct the unknown key ${key}. Keys are node.labels.NAME, engine.labels.NAME, node.hostname, node.role, node.id, node.ip, node.platform.os and node.platform.arch.`,
+    };
   }
   const isEquality = expression.includes("==");
   const role = isEquality && key.toLowerCase() === "node.role" ? meantRole(value) : undefined;
   if (role !== undefined) {
-    return `The roles are manager and worker. Run ${update(spec, "--constraint-rm", expression, "--constraint-add", `node.role==${role}`)}.`;
+    return advice`The roles are manager and worker. Run ${update(spec, "--constraint-rm", expression, "--constraint-add", `node.role==${role}`)}.`;
   }
   const label = isEquality ? /^node\.labels\.(.+)$/.exec(key)?.[1] : undefined;
   const own = attributeOf(key, node);
   const others = own ? ` On ${nodeName(node)} the value is ${own}.` : "";
   return label === undefined
-    ? `Correct the constraint, or remove it with ${update(spec, "--constraint-rm", expression)}.${others}`
-    : `Label a node, as with ${command("docker", "node", "update", "--label-add", `${label}=${value}`, nodeName(node))}, or change the constraint.${others}`;
+    ? advice`Correct the constraint, or remove it with ${update(spec, "--constraint-rm", expression)}.${others}`
+    : {
+        fix: `Label a node, as with ${command("docker", "node", "update", "--label-add", `${label}=${value}`, nodeName(node))}, or change the constraint.${others}`,
+      };
 }

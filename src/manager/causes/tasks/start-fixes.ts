@@ -2,10 +2,10 @@
 import { command, commandLine } from "../../../base/text/shell-command.ts";
 import type { MissingKind, Task } from "../../../shared/cluster/objects.ts";
 import { nodeArchitectureIn } from "../../../shared/cluster/stored-texts.ts";
-import { update } from "../commands.ts";
+import { type Advice, advice, update } from "../commands.ts";
 
 /** `named` is the pattern's first group. */
-type Fix = (task: Task, named: string) => string;
+type Fix = (task: Task, named: string) => Advice | string;
 
 const MISSING_FIXES: Readonly<Record<MissingKind, string>> = {
   image:
@@ -29,7 +29,7 @@ const FIXES: readonly (readonly [RegExp, Fix])[] = [
     (task, kind) =>
       task.spec.containerSpec.groups && kind === "group"
         ? "The image has no such group. Give its number to --group-add."
-        : `The image has no such ${kind}. Name one that it has, or a number: ${changed(task, "--user", "1000:1000")}.`,
+        : advice`The image has no such ${kind}. Name one that it has, or a number: ${changed(task, "--user", "1000:1000")}.`,
   ],
   [/failed to initialize logging driver/, logServerFix],
   [
@@ -39,11 +39,11 @@ const FIXES: readonly (readonly [RegExp, Fix])[] = [
   [
     /minimum memory limit allowed|memory limit too low/i,
     (task) =>
-      `A limit without a unit is in bytes. Raise it, as with ${changed(task, "--limit-memory", "256M")}.`,
+      advice`A limit without a unit is in bytes. Raise it, as with ${changed(task, "--limit-memory", "256M")}.`,
   ],
   [
     /range of CPUs is from [\d.]+ to (\d+)/i,
-    (task, cpus) => `Run ${changed(task, "--limit-cpu", cpus)}.`,
+    (task, cpus) => advice`Run ${changed(task, "--limit-cpu", cpus)}.`,
   ],
   [
     /mount a directory onto a file/,
@@ -66,25 +66,25 @@ const FIXES: readonly (readonly [RegExp, Fix])[] = [
 ];
 
 /** Empty for an unknown error. */
-export function startFix(task: Task): string {
+export function startFix(task: Task): Advice {
   const { err = "", findings } = task.status;
   const architecture = nodeArchitectureIn(err);
-  if (architecture !== undefined) return platformFix(task, architecture);
+  if (architecture !== undefined) return { fix: platformFix(task, architecture) };
   for (const [pattern, fix] of FIXES) {
     const match = pattern.exec(err);
-    if (match !== null) return fix(task, match[1] ?? "");
+    if (match !== null) return advice`${fix(task, match[1] ?? "")}`;
   }
-  return findings?.missing === undefined ? "" : MISSING_FIXES[findings.missing];
+  return { fix: findings?.missing === undefined ? "" : MISSING_FIXES[findings.missing] };
 }
 
-export function logServerFix(task: Task): string {
-  return `Start the log server, or correct its address. The host connects to it, so names of services do not work. To keep the logs on the node, run ${changed(task, "--log-driver", "local")}.`;
+export function logServerFix(task: Task): Advice {
+  return advice`Start the log server, or correct its address. The host connects to it, so names of services do not work. To keep the logs on the node, run ${changed(task, "--log-driver", "local")}.`;
 }
 
 function platformFix(_: Task, architecture: string): string {
   return `Build the image for the node, with ${commandLine("docker", "build", "--platform", `linux/${architecture}`)}, and deploy it again.`;
 }
 
-function changed({ serviceAnnotations }: Task, ...options: readonly string[]): string {
+function changed({ serviceAnnotations }: Task, ...options: readonly string[]): Advice {
   return update(serviceAnnotations, ...options);
 }

@@ -6,11 +6,11 @@ import type { FailedCheck, Task } from "../../../shared/cluster/objects.ts";
 import { targetPortsOf } from "../../../shared/cluster/ports/target-ports.ts";
 import { isPlainExit, isTaskError } from "../../../shared/cluster/stored-texts.ts";
 import type { Cause } from "../cause.ts";
-import { update } from "../commands.ts";
+import { type Advice, advice, update } from "../commands.ts";
 import { slotName } from "../words.ts";
 import { startFix } from "./start-fixes.ts";
 
-export type Failure = Pick<Cause, "kind" | "problem" | "fix" | "output">;
+export type Failure = Pick<Cause, "kind" | "problem" | "fix" | "changesSpec" | "output">;
 
 /** Exit statuses above 128 are those of a signal (bash(1), "Exit status"). */
 const SIGNALS: Readonly<Record<number, string>> = {
@@ -31,7 +31,7 @@ export function failureOf(task: Task): Failure {
     return {
       kind: "cannot-start",
       problem: `the task cannot start: ${err ?? state}`,
-      fix: startFix(task),
+      ...startFix(task),
     };
   }
   const output = defined({ output: logOf(task) });
@@ -47,7 +47,7 @@ export function failureOf(task: Task): Failure {
     problem: isPlainExit(code, err)
       ? `the program exits with status ${code}${signal}`
       : (err ?? state),
-    fix: startFix(task),
+    ...startFix(task),
     ...output,
   };
 }
@@ -75,12 +75,12 @@ export function outOfMemory({ spec, serviceAnnotations }: Task, what: string): F
     ? {
         kind: "out-of-memory",
         problem: `${what} because its host ran out of memory`,
-        fix: `Free memory on the host, or reserve what the program needs with ${update(serviceAnnotations, "--reserve-memory", "SIZE")}.`,
+        ...advice`Free memory on the host, or reserve what the program needs with ${update(serviceAnnotations, "--reserve-memory", "SIZE")}.`,
       }
     : {
         kind: "out-of-memory",
         problem: `${what} at its memory limit of ${bytesText(limit)}`,
-        fix: `Raise the limit, as with ${update(serviceAnnotations, "--limit-memory", higher)}, or make the program use less.`,
+        ...advice`Raise the limit, as with ${update(serviceAnnotations, "--limit-memory", higher)}, or make the program use less.`,
       };
 }
 
@@ -98,7 +98,7 @@ export function failedCheck(task: Task): Failure | undefined {
       check.exitCode === -1
         ? "its health check times out or cannot start"
         : `its health check fails with status ${check.exitCode}`,
-    fix: checkFix(task, check),
+    ...checkFix(task, check),
     ...(lines.length === 0 ? {} : { output: { of: `health check of ${slotName(task)}`, lines } }),
   };
 }
@@ -106,18 +106,18 @@ export function failedCheck(task: Task): Failure | undefined {
 function checkFix(
   { serviceAnnotations: service, status }: Task,
   { exitCode, output }: FailedCheck,
-): string {
+): Advice {
   if (NO_PROGRAM.test(output)) {
-    return `Use a program that the image has in the health check, or add the missing one to the image. --health-cmd also needs /bin/sh. To go without a check, run ${update(service, "--no-healthcheck")}.`;
+    return advice`Use a program that the image has in the health check, or add the missing one to the image. --health-cmd also needs /bin/sh. To go without a check, run ${update(service, "--no-healthcheck")}.`;
   }
   if (exitCode === -1)
-    return `Make the check faster, or give it more time: ${update(service, "--health-timeout", "2m")}.`;
+    return advice`Make the check faster, or give it more time: ${update(service, "--health-timeout", "2m")}.`;
   if (/\b40[134]\b/.test(output))
-    return "Let the check ask for a path that the program serves without a login.";
+    return { fix: "Let the check ask for a path that the program serves without a login." };
   // A failed task keeps the message of its last state.
   const isEarly =
     status.message === "starting" && /refused|connect|no response|starting/i.test(output);
   return isEarly
-    ? `The program has never answered at the check's address and port. If these are right, give it more time: ${update(service, "--health-start-period", "5m")}.`
-    : "";
+    ? advice`The program has never answered at the check's address and port. If these are right, give it more time: ${update(service, "--health-start-period", "5m")}.`
+    : { fix: "" };
 }

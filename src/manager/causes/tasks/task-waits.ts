@@ -79,7 +79,7 @@ function waitCause(task: Task, nowMs: number): TaskCause | undefined {
     return {
       ...found,
       problem: `${found.problem}, which needs its log server`,
-      fix: logServerFix(task),
+      ...logServerFix(task),
     };
   }
   return step !== undefined && step !== "image" && ms > STUCK_MS

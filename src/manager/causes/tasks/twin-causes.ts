@@ -3,7 +3,7 @@ import { command } from "../../../base/text/shell-command.ts";
 import { isPrepared } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { twinBefore } from "../../orchestrator/placement/twins.ts";
 import type { Cause } from "../cause.ts";
-import { update } from "../commands.ts";
+import { advice, update } from "../commands.ts";
 import { merged, type Subject } from "../subject.ts";
 
 export function twinCauses({ snapshot, service, wanted }: Subject): readonly Cause[] {
@@ -21,7 +21,7 @@ export function twinCauses({ snapshot, service, wanted }: Subject): readonly Cau
         fix: "The task starts when that job has ended.",
       };
     const removal = (name: string) => command("docker", "service", "rm", name);
-    const fix = `If ${own} replaces ${other}, run ${removal(other)}, and the task starts with the data. To keep ${other}, run ${removal(own)}. If the program allows two writers, let the services differ: ${update(service.spec, "--env-add", `WRITER=${own}`)}.`;
-    return { kind: "volume", severity: "failing", problem, fix };
+    const fix = advice`If ${own} replaces ${other}, run ${removal(other)}, and the task starts with the data. To keep ${other}, run ${removal(own)}. If the program allows two writers, let the services differ: ${update(service.spec, "--env-add", `WRITER=${own}`)}.`;
+    return { kind: "volume", severity: "failing", problem, ...fix };
   });
 }

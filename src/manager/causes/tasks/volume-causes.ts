@@ -45,6 +45,7 @@ import { stoppingWritersBefore } from "../../orchestrator/placement/volume-guard
 import { unavailability } from "../../scheduler/filters.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { type Cause, cause } from "../cause.ts";
+import { type Advice, advice } from "../commands.ts";
 import { returnOrRemovalFix } from "../nodes/node-causes.ts";
 import { removalFix } from "../nodes/node-removal.ts";
 import { merged, nodeOf, type Subject, type TaskCause } from "../subject.ts";
@@ -90,7 +91,7 @@ function awaitingReport(snapshot: Snapshot, task: Task, { volume }: Copy): TaskC
       : ` To continue with the copy on ${home.name}, run ${choiceOf(snapshot, "return", { volume, place: home })}.`;
   return waitForData(
     `the task waits for a report from ${names} after the manager's start: volume ${volume} may have newer data there`,
-    `Start ${names}, or run 'weft doctor' there.${wayOut}`,
+    advice`Start ${names}, or run 'weft doctor' there.${wayOut}`,
   );
 }
 
@@ -98,12 +99,12 @@ function awaitingVolume(snapshot: Snapshot, task: Task, copy: Copy): TaskCause {
   const { volume, place } = copy;
   return waitForData(
     `the task waits for its data: volume ${volume} is missing on ${place.name}`,
-    `${diskFix(place.name)}${otherCopyOffers(snapshot, task, [copy])}${wayWithoutData(snapshot, task)}`,
+    advice`${diskFix(place.name)}${otherCopyOffers(snapshot, task, [copy])}${wayWithoutData(snapshot, task)}`,
   );
 }
 
-function waitForData(problem: string, fix: string): TaskCause {
-  return { kind: "volume", severity: "failing", problem, fix };
+function waitForData(problem: string, fix: Advice): TaskCause {
+  return { kind: "volume", severity: "failing", problem, ...fix };
 }
 
 function diskFix(node: string): string {
@@ -163,7 +164,9 @@ function awaitingHome(
   if (homes.some(isFreed)) return undefined;
   const [home] = homes as [Node];
   const fix = Number.isFinite(waitMs)
-    ? `${homeFix(snapshot, task, home)} After its wait the task starts elsewhere without its data.`
+    ? {
+        fix: `${homeFix(snapshot, task, home)} After its wait the task starts elsewhere without its data.`,
+      }
     : stayFix(snapshot, task, home);
   return waitForData(awaitedHomeText(task, homes), fix);
 }
@@ -174,9 +177,9 @@ function awaitedHomeText(task: Task, homes: readonly Node[]): string {
 }
 
 /** Both exits of a task that waits without a limit for the node with its data. */
-export function stayFix(snapshot: Snapshot, task: Task, home: Node): string {
+export function stayFix(snapshot: Snapshot, task: Task, home: Node): Advice {
   const offers = otherCopyOffers(snapshot, task, awaitedCopiesOf(snapshot, task));
-  return `${homeFix(snapshot, task, home)}${offers}${wayWithoutData(snapshot, task)}`;
+  return advice`${homeFix(snapshot, task, home)}${offers}${wayWithoutData(snapshot, task)}`;
 }
 
 function homeFix(snapshot: Snapshot, task: Task, home: Node): string {

@@ -28,7 +28,7 @@ import { Pipeline } from "../../scheduler/pipeline.ts";
 import { VolumeUses } from "../../scheduler/volume-uses.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { trialOn } from "../../store/trial.ts";
-import { update } from "../commands.ts";
+import { type Advice, advice, update } from "../commands.ts";
 import { namesOf, slotName, someOf } from "../words.ts";
 
 /** An earlier copy may take over from a forgotten one. After this many rounds, the next message names the rest. */
@@ -83,7 +83,7 @@ export function awaitedCopiesOf(snapshot: Snapshot, task: Task): readonly Copy[]
 }
 
 /** The commands that start the task without its data, and the copy that it then gets. It begins with a space. */
-export function wayWithoutData(snapshot: Snapshot, task: Task): string {
+export function wayWithoutData(snapshot: Snapshot, task: Task): Advice {
   const trial = trialOn(snapshot);
   const given: Copy[] = [];
   for (let round = 0; round < ROUNDS_MAX; round++) {
@@ -100,7 +100,9 @@ export function wayWithoutData(snapshot: Snapshot, task: Task): string {
     .filter((name) => name !== slotName(task));
   const caveat = others.length === 0 ? "" : ` That gives up the data of ${someOf(others)}.`;
   const volumes = given.map(({ volume }) => volume);
-  return ` To continue without the data, run ${commands.join(" and ")}.${caveat} ${outcomeOf(trial, task, volumes)}`;
+  return {
+    fix: ` To continue without the data, run ${commands.join(" and ")}.${caveat} ${outcomeOf(trial, task, volumes)}`,
+  };
 }
 
 /** A reader must not end its writer's wait, and a copy in use cannot be given up. */
@@ -117,7 +119,7 @@ function belongsToOthers(
   );
 }
 
-function wayByLabel(snapshot: Snapshot, task: Task): string {
+function wayByLabel(snapshot: Snapshot, task: Task): Advice {
   const { name, labels: own } = task.serviceAnnotations;
   const isEndless = LABELS.failover.of(own)?.ms === Number.POSITIVE_INFINITY;
   const labels: Labels = Object.fromEntries([
@@ -131,7 +133,7 @@ function wayByLabel(snapshot: Snapshot, task: Task): string {
   ];
   const leaving = { ...task, serviceAnnotations: { name, labels } };
   const volumes = followedVolumesOf(task).map((volume) => volume.name);
-  return ` To continue without the data, run ${update({ name }, ...options)}. ${outcomeOf(snapshot, leaving, volumes)}`;
+  return advice` To continue without the data, run ${update({ name }, ...options)}. ${outcomeOf(snapshot, leaving, volumes)}`;
 }
 
 /** The scheduler chooses among equal nodes, so the sentence names each copy that the task may get. */

@@ -6,7 +6,7 @@ import { portsOverIPv6 } from "../../../shared/cluster/objects.ts";
 import { portsText } from "../../../shared/cluster/ports/port-texts.ts";
 import { publishAccess } from "../../../shared/cluster/ports/publish-labels.ts";
 import { type Cause, cause } from "../cause.ts";
-import { update } from "../commands.ts";
+import { advice, update } from "../commands.ts";
 import type { Subject } from "../subject.ts";
 import { waitedMs } from "../tasks/task-waits.ts";
 import { someOf } from "../words.ts";
@@ -48,7 +48,7 @@ export function ipv6Causes({
         kind: "closed-port",
         severity: boundTo.every(isOfIPv6) ? "failing" : "warning",
         problem: `${portsText(alike)}: ${someOf(boundTo.filter(isOfIPv6))} is not served, because the tasks listen only on IPv4`,
-        fix: `Make the program listen on [::].${canProxy ? ` Or let Weft pass IPv6 clients on through ${PROXY_TARGET}: run ${update(spec, ...labels)}.` : ""}`,
+        ...advice`Make the program listen on [::].${canProxy ? advice` Or let Weft pass IPv6 clients on through ${PROXY_TARGET}: run ${update(spec, ...labels)}.` : ""}`,
         ports: alike.map(portKey),
       });
     },

@@ -1,6 +1,5 @@
 /** Published ports that lead to a port on which the task's program does not listen. */
 
-import { command } from "../../../base/text/shell-command.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import type {
   Listener,
@@ -12,6 +11,7 @@ import type {
 import { keyIn } from "../../../shared/cluster/routes/http-labels.ts";
 import { targetsIn } from "../../../shared/cluster/routes/route-targets.ts";
 import { type Cause, cause } from "../cause.ts";
+import { type Advice, advice, update } from "../commands.ts";
 import { concerning, merged } from "../subject.ts";
 import { someOf } from "../words.ts";
 import { portKey } from "./port-causes.ts";
@@ -33,7 +33,7 @@ export function listenerCauses(all: readonly Task[]): readonly Cause[] {
         severity: listening.served.length === 0 ? "failing" : "warning",
         ...(tasks.every(hasOnlySparePorts) ? { harm: "none" } : {}),
         problem,
-        fix: routeFixOf(listening, task) ?? fixOf(listening, ports, task.serviceAnnotations.name),
+        ...(routeFixOf(listening, task) ?? fixOf(listening, ports, task.serviceAnnotations.name)),
         ports: ports.filter(({ publishedPort }) => publishedPort !== undefined).map(portKey),
         ...concerning(tasks),
       });
@@ -101,7 +101,7 @@ export function listenerProblem(task: Task, listening = listeningOf(task)): stri
 function routeFixOf(
   listening: Listening,
   { endpoint, serviceAnnotations }: Task,
-): string | undefined {
+): Advice | undefined {
   const unserved = targetsIn(endpoint).find(
     ({ port }) =>
       endpoint?.ports.every(({ targetPort }) => targetPort !== port) &&
@@ -112,24 +112,28 @@ function routeFixOf(
   const general = `Name the port on which the program listens in the label ${key}.`;
   const [only, ...more] = reachable(listening).filter(({ protocol }) => protocol === "tcp");
   if (only === undefined)
-    return `${general} If the program only starts slowly, give it a health check.`;
-  if (more.length > 0) return general;
-  return `${general} Run ${command("docker", "service", "update", "--label-add", `${key}=${only.port}`, serviceAnnotations.name)}.`;
+    return { fix: `${general} If the program only starts slowly, give it a health check.` };
+  if (more.length > 0) return { fix: general };
+  return advice`${general} Run ${update(serviceAnnotations, "--label-add", `${key}=${only.port}`)}.`;
 }
 
-function fixOf(listening: Listening, ports: readonly PortConfig[], name: string): string {
+function fixOf(listening: Listening, ports: readonly PortConfig[], name: string): Advice {
   if (hiddenListeners(listening).length > 0) {
-    return "Make the program listen on 0.0.0.0. Clients of a published port cannot reach another address of the task.";
+    return {
+      fix: "Make the program listen on 0.0.0.0. Clients of a published port cannot reach another address of the task.",
+    };
   }
   const others = reachable(listening);
   if (others.length === 0) {
-    return "Make the program listen on that port, or stop publishing it. If the program only starts slowly, give it a health check.";
+    return {
+      fix: "Make the program listen on that port, or stop publishing it. If the program only starts slowly, give it a health check.",
+    };
   }
   const general = "Publish the port on which the program listens: -p takes PUBLISHED:TARGET.";
   const [port, ...more] = ports;
   const meant = port && more.length === 0 ? meantPort(port, others) : undefined;
-  if (port === undefined || meant === undefined) return general;
-  return `${general} Run ${command("docker", "service", "update", "--publish-rm", `${port.targetPort}/${port.protocol}`, "--publish-add", meant, name)}.`;
+  if (port === undefined || meant === undefined) return { fix: general };
+  return advice`${general} Run ${update({ name }, "--publish-rm", `${port.targetPort}/${port.protocol}`, "--publish-add", meant)}.`;
 }
 
 /** The value of `-p` that the user has probably meant. */
