@@ -87,12 +87,8 @@ const overlayServiceGroups = onceForEach((service: MeshService): readonly NameGr
   // Without a ready task, the names resolve to starting ones: members of a cluster look for each other before they listen,
   // and some look only once. While a service waits for its next task, that one need not have begun.
   const next = awaited ? addressesIn("starting", endpoints) : begun;
-  const found = {
-    ...(live.length === 0
-      ? { addresses: next }
-      : { addresses: live, ...present({ peers: begun }) }),
-    ...delayOf(service),
-  };
+  const found =
+    live.length === 0 ? { addresses: next } : { addresses: live, ...present({ peers: begun }) };
   const own: NameEntry =
     virtualIPs.length === 0
       ? { names: lower(names), ...found }
@@ -123,12 +119,6 @@ const overlayServiceGroups = onceForEach((service: MeshService): readonly NameGr
     })),
   ];
 });
-
-/** An empty answer would fail the client, so it waits until the next task has an address. */
-function delayOf(service: MeshService): Pick<NameEntry, "delayed" | "members"> {
-  if (!service.awaited) return {};
-  return { delayed: true, ...present({ members: service.endpoints.flatMap(addressesOf) }) };
-}
 
 function hasBegun({ begun }: MeshEndpoint): boolean {
   return begun === true;

@@ -119,14 +119,13 @@ export class ContainerNames {
   }
 
   async #answer(sandbox: string): Promise<void> {
-    const { clock, random, log, names } = this.#components;
+    const { clock, random, log } = this.#components;
     const scope = () => this.#scopeOf(sandbox);
     const resolver = await SandboxResolver.open(sandbox, {
       clock,
       random,
       log,
       scope,
-      delays: names.delays,
     });
     try {
       resolver.redirect();

@@ -29,8 +29,6 @@ export type Lookup =
       readonly kind: "data";
       readonly answers: readonly AnswerRecord[];
       readonly additionals: readonly AnswerRecord[];
-      /** The name has no address, and a task is expected. */
-      readonly isDelayed?: true;
     }
   | { readonly kind: "nothing" }
   | { readonly kind: "foreign" };
@@ -61,7 +59,6 @@ export function lookUp(scope: SearchScope, question: Question, random: Random): 
     if (address !== undefined) return lookUpAddress(scope, question, address);
   }
   let known: Data | undefined;
-  let isDelayed = false;
   let idle: Found | undefined;
   for (const set of scope.sets) {
     const found = findIn(set, name, scope);
@@ -72,11 +69,9 @@ export function lookUp(scope: SearchScope, question: Question, random: Random): 
     const isEmpty = found.addresses.length + found.ports.length === 0;
     const data = isEmpty ? NO_DATA : dataOf(set, question, found, random);
     if (!isEmpty && !found.isIdle) return data;
-    isDelayed ||= found.isDelayed === true;
     if (known === undefined || known === NO_DATA) known = data;
     if (!isEmpty) idle ??= found;
   }
-  if (known === NO_DATA && isDelayed) return { ...known, isDelayed };
   if (known !== undefined) return known;
   return scope.zone && scope.sets.some(({ suffix }) => isBelow(name, suffix)) ? NOTHING : FOREIGN;
 }

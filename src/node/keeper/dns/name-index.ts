@@ -13,8 +13,6 @@ export interface Found {
   readonly ports: readonly NamedPort[];
   /** None of the addresses has a live task now. */
   readonly isIdle: boolean;
-  /** This client should wait if there is no address. */
-  readonly isDelayed?: true;
   /** The reverse name of the only entry with this name. Absent if several entries share it. */
   readonly owner?: string;
 }
@@ -67,7 +65,7 @@ export class NameIndex {
     return {
       addresses: this.#addressesOf(entries, HOST_DEPTH_MAX, client),
       ports: ports.length === 0 ? ports : ports.flatMap((port) => this.#spread(port)),
-      ...holdersOf(entries, client),
+      ...holdersOf(entries),
     };
   }
 
@@ -80,7 +78,7 @@ export class NameIndex {
     const addresses = this.#addressesOf(entries, HOST_DEPTH_MAX, client);
     const hosts = new Set(addresses.map((address) => this.#reverse.get(address)?.[0] ?? name));
     const ports = [...hosts].map((host) => ({ host, port }));
-    return { addresses: [], ports, ...holdersOf(entries, client) };
+    return { addresses: [], ports, ...holdersOf(entries) };
   }
 
   /** Names of this address, without suffix. Undefined if the address is outside this set's networks. */
@@ -145,16 +143,10 @@ function addressesFor(
   return all.some((address) => client.has(address)) ? all : addresses;
 }
 
-function holdersOf(
-  entries: readonly NameEntry[],
-  client: ClientAddresses,
-): Pick<Found, "isIdle" | "isDelayed" | "owner"> {
+function holdersOf(entries: readonly NameEntry[]): Pick<Found, "isIdle" | "owner"> {
   const owner = entries.length === 1 ? entries[0]?.reverse : undefined;
   const isIdle = entries.every(({ idle }) => idle === true);
-  const isDelayed = entries.every(
-    ({ delayed, members = [] }) => delayed === true && !members.some((one) => client.has(one)),
-  );
-  return { isIdle, ...present({ owner, isDelayed }) };
+  return { isIdle, ...present({ owner }) };
 }
 
 /** Changes the list in place, because thousands of tasks may share a name. */

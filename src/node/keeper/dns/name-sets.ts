@@ -44,9 +44,6 @@ export interface NameEntry {
   readonly reverse?: string;
   /** No task serves behind these addresses now. The same service in another network is preferred. */
   readonly idle?: true;
-  /** A task is expected. Queries wait while the name has no address, except those from the addresses in `members`. */
-  readonly delayed?: true;
-  readonly members?: readonly string[];
 }
 
 export interface NameGroup {
@@ -101,8 +98,6 @@ const entry = object({
   ports: optionalList(object({ host: name, port: integer(1, 65_535) })),
   reverse: unlessEmpty(name),
   idle: optionalFlag,
-  delayed: optionalFlag,
-  members: addresses,
 });
 const group = object({ id: text, entries: list(entry) });
 const change = object({

@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { createLogger, silentLogger } from "../../../base/logger.ts";
 import { countWrites } from "../../../base/testing/count-writes.ts";
 import { FakeClock } from "../../../base/testing/fake-clock.ts";
-import { networkSetID } from "./name-sets.ts";
+import { decodeNameSetChange, networkSetID } from "./name-sets.ts";
 import { NameStore } from "./name-store.ts";
 
 const SET = networkSetID(4097);
@@ -53,4 +53,11 @@ test("a changed name is written without the others, and the next keeper of eithe
   const next = open();
   await next.load();
   assert.deepEqual(next.get(SET)?.find("web7")?.addresses, ["10.0.2.7"]);
+});
+
+test("an entry of 0.6.0 that asks for a wait is read without it", () => {
+  const entries = [{ names: ["db"], delayed: true, members: ["10.0.1.5"] }];
+  const frame = { set: SET, suffix: "net", subnets: [], revision: "1", remove: [] };
+  const { put } = decodeNameSetChange({ ...frame, put: [{ id: "db", entries }] });
+  assert.deepEqual(put, [{ id: "db", entries: [{ names: ["db"] }] }]);
 });

@@ -14,7 +14,6 @@ import { JournaledFile } from "../../../base/disk/journaled-file.ts";
 import { ConflictError } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
 import { Serial } from "../../../base/serial.ts";
-import { DelayedAnswers } from "./delayed-answers.ts";
 import { NameIndex } from "./name-index.ts";
 import { decodeNameSetChange, type NameSetChange, nameSetID } from "./name-sets.ts";
 
@@ -39,7 +38,6 @@ interface NameSet {
 }
 
 export class NameStore {
-  readonly delays: DelayedAnswers;
   readonly #directory: string;
   readonly #log: Logger;
   readonly #sets = new Map<string, NameSet>();
@@ -56,7 +54,6 @@ export class NameStore {
   constructor({ clock, log }: { readonly clock: Clock; readonly log: Logger }, directory: string) {
     this.#directory = directory;
     this.#clock = clock;
-    this.delays = new DelayedAnswers(clock);
     this.#log = log;
   }
 
@@ -82,7 +79,6 @@ export class NameStore {
     }
     this.#coming.delete(set);
     this.#sets.set(set, { index: next, revision });
-    this.delays.noteChange();
     this.#write(set);
   }
 

@@ -3,7 +3,6 @@
  * upstream resolver if there is one.
  */
 import type { Random } from "../../../base/random.ts";
-import { type DelayedAnswers } from "./delayed-answers.ts";
 import { lookUp, type SearchScope } from "./lookup.ts";
 import {
   decodeQuery,
@@ -27,8 +26,6 @@ export interface ResponderComponents {
   readonly random: Random;
   /** Without it, external names are refused. */
   readonly upstream?: Upstream;
-  /** Without it, no query waits for a task. */
-  readonly delays?: DelayedAnswers;
 }
 
 export class Responder {
@@ -38,9 +35,9 @@ export class Responder {
     this.#components = components;
   }
 
-  /** Returns undefined for packets that get no answer, and a promise only for queries that wait or go upstream. */
+  /** Returns undefined for packets that get no answer, and a promise only for queries that go upstream. */
   respond(data: Buffer, transport: Transport): Buffer | undefined | Promise<Buffer | undefined> {
-    const { scope, random, upstream, delays } = this.#components;
+    const { scope, random, upstream } = this.#components;
     const query = decodeQuery(data);
     if (query === undefined) return undefined;
     const { question, refusal } = query;
@@ -54,10 +51,6 @@ export class Responder {
         .catch(() => encodeRefusal(query, "SERVFAIL"));
     }
     const bytesMax = transport === "tcp" ? STREAM_BYTES_MAX : query.datagramMax;
-    const delayed = delays?.after(lookup, () => lookUp(scope(), question, random));
-    return (
-      delayed?.then((later) => encodeLookup(query, later, bytesMax)) ??
-      encodeLookup(query, lookup, bytesMax)
-    );
+    return encodeLookup(query, lookup, bytesMax);
   }
 }

@@ -11,7 +11,6 @@ import type { Logger } from "../../../base/logger.ts";
 import type { Random } from "../../../base/random.ts";
 import { noLookup } from "../no-lookup.ts";
 import { ContainerNamespace } from "./container-namespace.ts";
-import { type DelayedAnswers } from "./delayed-answers.ts";
 import { DnsServer } from "./dns-server.ts";
 import { EngineUpstream, PENDING_MAX } from "./engine-upstream.ts";
 import type { SearchScope } from "./lookup.ts";
@@ -36,7 +35,6 @@ export interface SandboxResolverComponents {
   readonly random: Random;
   readonly log: Logger;
   /** The names that the container may see now. */
-  readonly delays: DelayedAnswers;
   readonly scope: () => SearchScope;
 }
 
@@ -67,7 +65,7 @@ export class SandboxResolver {
    */
   static async open(
     path: string,
-    { clock, random, log, scope, delays }: SandboxResolverComponents,
+    { clock, random, log, scope }: SandboxResolverComponents,
   ): Promise<SandboxResolver> {
     const namespace = new ContainerNamespace(path);
     const serving = namespace.serving(RESOLVER_ADDRESS, portsOf(path));
@@ -85,7 +83,7 @@ export class SandboxResolver {
         });
       },
     });
-    const responder = new Responder({ scope, random, upstream, delays });
+    const responder = new Responder({ scope, random, upstream });
     const datagrams = await adoptDatagrams(serving.datagrams);
     const streams = createServer().listen({ fd: serving.streams });
     await once(streams, "listening");

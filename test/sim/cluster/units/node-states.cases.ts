@@ -1,6 +1,5 @@
 /** Each state of src/shared/cluster/nodes/README.md on each kind of node, as the clients of the other nodes experience it. */
 import assert from "node:assert/strict";
-import { networkNames } from "../../../../src/node/agent/mesh/answered-names.ts";
 import { LABELS } from "../../../../src/shared/cluster/labels/label-table.ts";
 import { holdersOf } from "../checks/floating.ts";
 import type { Cluster } from "../cluster.ts";
@@ -107,11 +106,10 @@ function statesAt({ kernel: { view } }: SimNode, { config }: Program): readonly 
     .flatMap(({ taskID, state }) => (taskID === config.taskID ? state : []));
 }
 
-function isNameDelayed({ kernel: { view } }: SimNode): boolean {
+function isAwaited({ kernel: { view } }: SimNode): boolean {
   return (view?.networks ?? [])
-    .flatMap((network) => networkNames(network).groups)
-    .flatMap(({ entries }) => entries)
-    .some(({ names, delayed }) => names.includes("tasks.files1") && delayed === true);
+    .flatMap(({ services }) => services)
+    .some(({ serviceName, awaited }) => serviceName === "files1" && awaited === true);
 }
 
 async function hangs(scene: Scene): Promise<void> {
@@ -138,12 +136,12 @@ const pausesFor = (seconds: number) => async (scene: Scene) => {
   await upTo(seconds, keepsOnly);
   for (const other of others) {
     scene.avoidsReplicas(other);
-    assert.ok(!isNameDelayed(other));
+    assert.ok(!isAwaited(other));
     assert.equal(other.proxy.view?.routes[0]?.suspect, true);
   }
   node.host.resume();
   await upTo(35, (other) => [other, node].forEach(keepsOnly));
-  assert.ok(!others.some(isNameDelayed));
+  assert.ok(!others.some(isAwaited));
 };
 
 async function restartsEngine({ cluster, node, only, upTo }: Scene): Promise<void> {
@@ -153,7 +151,7 @@ async function restartsEngine({ cluster, node, only, upTo }: Scene): Promise<voi
   await upTo(25, (other) => {
     for (const arrival of allArrivals(cluster, other, ONLY_PORT))
       assert.match(arrival.kind, /held|program/);
-    if (node.engine.isStopping) assert.ok(node.engine.programs.size === 0 && isNameDelayed(other));
+    if (node.engine.isStopping) assert.ok(node.engine.programs.size === 0 && isAwaited(other));
     for (const program of cluster.programs)
       if (program.service === only.service) started.add(program);
   });
@@ -173,7 +171,7 @@ async function boots(scene: Scene): Promise<void> {
     );
     const isSuspect = other.proxy.view?.routes[0]?.suspect === true;
     assert.ok(
-      isServed || isSuspect || isNameDelayed(other),
+      isServed || isSuspect || isAwaited(other),
       `${other.name} does not wait for the next task`,
     );
     assert.ok(
