@@ -13,7 +13,7 @@ const H1 = "192.168.99.100";
 const VNI = 4_097;
 const VIPS = ["10.0.1.2", "fd00:1::2"] as const;
 /** The containers in the overlay network, with the last part of their addresses. */
-const CONTAINERS = { web: 10, gate: 11, b2: 12, c2: 13 } as const;
+const CONTAINERS = { web: 10, gate: 11, b2: 12, c2: 13, e2: 14, f2: 15 } as const;
 const DATAGRAMS = 20;
 
 describe("a client of a published port", { skip: whyNot() }, () => {
@@ -218,6 +218,31 @@ describe("a container in an overlay network", { skip: whyNot() }, () => {
     await overlays.apply();
     for (const { client, address } of lost)
       assert.equal(taskIn(await client.ask({ protocol: "tcp", address, port: 80 })), "d2");
+  });
+
+  it("stops connecting to a silent task when it is lost, and keeps connecting to another one", async () => {
+    const names = ["e2", "f2"] as const;
+    for (const name of names)
+      await overlays.start({ name, host: "h2", vni: VNI, addresses: addressesOf(name) });
+    await overlays.apply();
+    await withRules(overlays.place("e2"), "input", "tcp dport 80 drop");
+    const silence = await withRules(overlays.place("f2"), "input", "tcp dport 80 drop");
+    const answers = names
+      .flatMap(addressesOf)
+      .map((address) => web.ask({ protocol: "tcp", address, port: 80, deadlineMs: 60_000 }));
+    const connecting = () => inNamespace(web.namespace, ["ss", "-Htn", "state", "syn-sent"]);
+    await until(async () => (await connecting()).match(/:80\b/g)?.length === answers.length, {
+      what: "the first SYNs",
+    });
+    await overlays.end("e2");
+    await overlays.apply();
+    await silence[Symbol.asyncDispose]();
+    assert.deepEqual((await Promise.all(answers)).map(taskIn), [
+      "ECONNABORTED",
+      "ECONNABORTED",
+      "f2",
+      "f2",
+    ]);
   });
 
   it("is reset there too if the task was lost while the daemon was away", async () => {

@@ -19,8 +19,10 @@ const SK_DIAG_BPF_STORAGE_MAP_VALUE = 3;
 const TCP_ESTABLISHED = 1;
 const TCP_FIN_WAIT1 = 4;
 /** An open socket has not ended. A receiving one is connected, and its peer has not closed its side. */
-export type SocketPhase = "open" | "receiving";
+export type SocketPhase = "open" | "connecting" | "receiving";
 const STATES_OF: Readonly<Record<SocketPhase, readonly number[]>> = {
+  // SYN_SENT.
+  connecting: [2],
   // ESTABLISHED, FIN_WAIT1 and FIN_WAIT2.
   receiving: [1, 4, 5],
   // Also SYN_SENT, CLOSE_WAIT, LAST_ACK and CLOSING.

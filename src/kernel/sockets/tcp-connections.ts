@@ -2,7 +2,7 @@
 
 import { answerTo, errnosOf } from "../netlink/answers.ts";
 import { dumpAside } from "../netlink/dump.ts";
-import { errnoOf, messagesIn, NLM_F_ACK, NLM_F_DUMP } from "../netlink/message.ts";
+import { errnoOf, messagesIn, NLM_F_ACK, NLM_F_DUMP, type Span } from "../netlink/message.ts";
 import { NETLINK_SOCK_DIAG, openNetlinkSocket } from "../netlink/netlink-socket.ts";
 import { bytesOf, type SocketEnds } from "../packets/raw-packet.ts";
 import { libc } from "../system/libc.ts";
@@ -35,17 +35,39 @@ export async function tcpSocketsTo(
   phase: SocketPhase,
 ): Promise<readonly SocketEnds[]> {
   const remotes = [...new Set(addresses)].map(bytesOf);
-  return await withSocket(namespace, async (fd) => {
-    const found: SocketEnds[] = [];
-    // An IPv6 socket may have an IPv4 connection.
-    for (const family of [AF_INET, AF_INET6]) {
-      const asked = { message: listOpenMessage(family, family, phase), what: "connections" };
-      for await (const { bytes, bodies } of dumpAside(fd, asked)) {
-        found.push(...bodies.flatMap((body) => socketTo(remotes, bytes, body)));
-      }
-    }
-    return found;
+  return await withSocket(namespace, (fd) =>
+    listedInPhase(fd, phase, (bytes, body) => socketTo(remotes, bytes, body)),
+  );
+}
+
+/** Fails each pending `connect` to these addresses. If the kernel cannot reset connections, they keep trying. */
+export async function abortConnectsTo(
+  namespace: string,
+  addresses: readonly string[],
+): Promise<void> {
+  const remotes = addresses.map(bytesOf);
+  await withSocket(namespace, async (fd) => {
+    const pending = await listedInPhase(fd, "connecting", (bytes, body) =>
+      socketTo(remotes, bytes, body).map(() => connectionIn(bytes, body)),
+    );
+    for (const [sequence, connection] of pending.entries()) reset(fd, connection, sequence);
   });
+}
+
+async function listedInPhase<T>(
+  fd: number,
+  phase: SocketPhase,
+  decode: (bytes: Buffer, body: Span) => readonly T[],
+): Promise<readonly T[]> {
+  const found: T[] = [];
+  // An IPv6 socket may have an IPv4 connection.
+  for (const family of [AF_INET, AF_INET6]) {
+    const asked = { message: listOpenMessage(family, family, phase), what: "connections" };
+    for await (const { bytes, bodies } of dumpAside(fd, asked)) {
+      found.push(...bodies.flatMap((body) => decode(bytes, body)));
+    }
+  }
+  return found;
 }
 
 /**
@@ -73,11 +95,15 @@ export async function resetConnections<T extends TCPConnection>(
       // The check and the reset run without a pause. Otherwise the program could read a new request in between, and its
       // response would be lost.
       if (receivedBy(fd, connection, sequence) !== connection.received) return false;
-      libc().send(fd, resetMessage(connection, sequence, NLM_F_ACK), 0);
-      errnosOf(libc(), fd, [sequence]);
+      reset(fd, connection, sequence);
       return true;
     }),
   );
+}
+
+function reset(fd: number, connection: TCPConnection, sequence: number): void {
+  libc().send(fd, resetMessage(connection, sequence, NLM_F_ACK), 0);
+  errnosOf(libc(), fd, [sequence]);
 }
 
 /** Bytes from the client so far. Undefined if the connection is gone. */

@@ -38,6 +38,8 @@ export async function resetClientsOf(
 ): Promise<void> {
   const used = lost.filter((address) => kernel.has(elementLookup(elementOf(directNote(address)))));
   if (used.length === 0) return;
+  // The rules cannot refuse a SYN, because it may be meant for the address' next task.
+  await kernel.abortConnectsTo(used);
   const sockets = await kernel.tcpSocketsTo(used, "receiving");
   const isForwarding = kernel.has(elementLookup(FORWARDING));
   if (sockets.length === 0 && !isForwarding) return;

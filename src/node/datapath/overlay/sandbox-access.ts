@@ -9,7 +9,7 @@ import { nftIn } from "../../../kernel/nft/open-nft.ts";
 import type { Table } from "../../../kernel/nft/ruleset.ts";
 import type { SocketEnds } from "../../../kernel/packets/raw-packet.ts";
 import type { SocketPhase } from "../../../kernel/sockets/socket-diag.ts";
-import { tcpSocketsTo } from "../../../kernel/sockets/tcp-connections.ts";
+import { abortConnectsTo, tcpSocketsTo } from "../../../kernel/sockets/tcp-connections.ts";
 import { isNamespace, whenNamespace } from "../../../kernel/system/namespace-file.ts";
 import { readContainerTable } from "../tasks/container-tables.ts";
 import { type Unanswered, unansweredIn } from "../unanswered/unanswered.ts";
@@ -36,6 +36,7 @@ export interface SandboxKernel {
   has(lookup: ElementLookup): boolean;
   conntrack(): Promise<Omit<ClientConntrack, "close">>;
   tcpSocketsTo(addresses: readonly string[], phase: SocketPhase): Promise<readonly SocketEnds[]>;
+  abortConnectsTo(addresses: readonly string[]): Promise<void>;
   closeSockets(): void;
 }
 
@@ -68,6 +69,7 @@ function kernelOf(path: string): SandboxKernel {
     has: ({ message }) => elements().has(message),
     conntrack: async () => (conntrack ??= await openConntrack(path)),
     tcpSocketsTo: (addresses, phase) => tcpSocketsTo(path, addresses, phase),
+    abortConnectsTo: (addresses) => abortConnectsTo(path, addresses),
     closeSockets() {
       socket?.close();
       void conntrack?.close();

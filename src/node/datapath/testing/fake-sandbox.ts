@@ -100,6 +100,9 @@ export class FakeSandbox implements SandboxKernel {
     );
   }
 
+  /** The fake has no pending connects. */
+  async abortConnectsTo(): Promise<void> {}
+
   closeSockets(): void {
     this.hasOpenSockets = false;
   }
