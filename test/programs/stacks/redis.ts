@@ -28,7 +28,8 @@ export const redis: Program = {
   image: imageOf(START, {
     programs: { "/usr/bin/redis-server": "redis-server" },
     files: {
-      "/etc/redis-a.conf": `${SERVER}replica-announce-ip redis-a\n`,
+      // Without a required replica, a master that returns during a failover takes writes and loses them.
+      "/etc/redis-a.conf": `${SERVER}replica-announce-ip redis-a\nmin-replicas-to-write 1\n`,
       "/etc/redis-b.conf": `${SERVER}replica-announce-ip redis-b\nreplicaof redis-a 6379\n`,
       "/etc/sentinel.conf": SENTINEL,
     },
