@@ -17,6 +17,9 @@ const MISTAKES = {
   "scaling up and down in a drain": `stay replicated ${ON_N2} drain:n2 scale-2 scale-1 activate:n2`,
   "a manager from a snapshot": `stay replicated ${ON_N2} snapshot move:n3 revert:n1`,
   "a backup that is older than the service": `stay replicated backup ${ON_N2} restore-deploy wait start:n2`,
+  "a move while a disk is missing": "leave replicated deploy move:n2 unmount:n2 move:n3",
+  "a snapshot beside a silent node":
+    "leave replicated deploy snapshot move:n3 stop-weft:n3 revert:n1",
   "a global service's missing disk": "stay global deploy unmount:n2 mount:n2",
 };
 
