@@ -60,7 +60,7 @@ async function breach(site: Site): Promise<string | undefined> {
   // No client gets a wrong answer then, and the obstacle need not be the volume.
   if (serving.length === 0) {
     const namesHolder = Nodes.some(({ Hostname }) => site.host(Hostname).rows.size > 0);
-    const isSilent = isWanted && problems.length === 0 && !namesHolder;
+    const isSilent = isWanted && site.owed.size > 0 && problems.length === 0 && !namesHolder;
     return isSilent ? "silent wait: no copy serves" : undefined;
   }
   const named = new Set(
