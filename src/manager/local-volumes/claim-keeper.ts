@@ -6,6 +6,7 @@ import { messageOf } from "../../base/errors.ts";
 import { Reconciler, type Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Task } from "../../shared/cluster/objects.ts";
+import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { mountedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Change, Store, Transaction } from "../store/store.ts";
 import { withRequiredVolumes } from "./closed-copies.ts";
@@ -83,7 +84,7 @@ function concerns(change: Change): boolean {
   }
   if (change.kind !== "task" || change.action !== "update") return false;
   if (mountedVolumesOf(change.object).length === 0) return false;
-  return [isOnItsWay, isUsing, isWriting, hasJobWritten].some(
+  return [isWanted, isOnItsWay, isUsing, isWriting, hasJobWritten].some(
     (is) => is(change.object) !== is(change.old),
   );
 }

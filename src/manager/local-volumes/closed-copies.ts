@@ -1,7 +1,7 @@
 /** The copies that no task may use or create, whether it follows its volumes or not. Pure. */
 
 import { present } from "../../base/data/defined.ts";
-import type { Node, Task, VolumeClaim } from "../../shared/cluster/objects.ts";
+import type { CopyWriter, Node, Task, VolumeClaim } from "../../shared/cluster/objects.ts";
 import { sameValue } from "../../shared/cluster/same-value.ts";
 import {
   hasVolume,
@@ -45,14 +45,21 @@ function requiredVolumesOn(snapshot: Snapshot, task: Task, node: Node): readonly
   const isSender = volumeMoves(snapshot).some(({ parts }) => parts.sender === task.serviceID);
   if (isSender) return mountedVolumesOf(task);
   if (mountedVolumesOf(task).length === 0 || isCopier(snapshot, task)) return [];
-  const stays = (writer: Pick<VolumeClaim, "service">) => {
+  const stays = (writer: VolumeClaim) => {
     const labels = serviceOf(snapshot, writer)?.spec.labels;
     return labels !== undefined && staysWithVolumes(snapshot, labels);
   };
   // A global service has no claims. Each of its copies is the data of that node's task.
-  const ofGlobals = recordsOn(node)
-    .filter(({ isMissing, loss }) => isMissing !== true || loss === "open")
-    .filter(({ writers }) => writers.some((each) => each.slot === undefined && stays(each)));
+  // A removed one may be this task's service under its earlier name.
+  const isAwaitedBy = (writer: CopyWriter) =>
+    writer.slot === undefined &&
+    staysWithVolumes(
+      snapshot,
+      (serviceOf(snapshot, writer)?.spec ?? task.serviceAnnotations).labels,
+    );
+  const ofGlobals = recordsOn(node).filter(
+    ({ isMissing, loss, writers }) => (!isMissing || loss === "open") && writers.some(isAwaitedBy),
+  );
   return mountedVolumesOn(node, task).filter(
     (name) =>
       ofGlobals.some(({ volume }) => volume === name) ||

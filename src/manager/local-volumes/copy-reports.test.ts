@@ -219,8 +219,9 @@ test("an added replica's copy is no problem, unless that replica has served alon
   await scale(cluster, "db", 1);
   assert.deepEqual(outcome(cluster), ["n1:1"]);
   await cluster.changeNode("n1", { availability: "drain" });
-  for (const replicas of [2, 1, 0, 1]) await scale(cluster, "db", replicas);
+  for (const replicas of [2, 1, 2]) await scale(cluster, "db", replicas);
   await cluster.changeNode("n1", { availability: "active" });
+  await scale(cluster, "db", 1);
   assert.deepEqual(outcome(cluster), [
     "n1:1",
     "volume data has other writes on n2, where no task uses it",

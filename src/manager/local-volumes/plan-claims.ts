@@ -102,13 +102,12 @@ export function planClaims(
   return all.map((each) => asListed(snapshot, each, claimed));
 }
 
-/** Notes whether the running replica has one with a lower slot beside it. */
-function asRunning(snapshot: Snapshot, held: PlacedClaim): PlacedClaim {
-  const { isAdded: _before, ...claim } = held.claim;
-  for (let slot = 1; slot < claim.slot; slot++)
-    if (hasReplica(snapshot, { ...claim, slot }))
-      return { ...held, claim: { ...claim, isAdded: true } };
-  return { ...held, claim };
+/** Notes whether the running replica has always had one with a lower slot beside it. */
+function asRunning(snapshot: Snapshot, { claim, place }: PlacedClaim): PlacedClaim {
+  if (claim.slot === 1 || claim.isAdded === false) return { claim, place };
+  let slot = 1;
+  while (slot < claim.slot && !hasReplica(snapshot, { ...claim, slot })) slot++;
+  return { claim: { ...claim, isAdded: slot < claim.slot }, place };
 }
 
 /** Undefined if the node was removed, or reports no list. */

@@ -21,6 +21,10 @@ const MISTAKES = {
   "a snapshot beside a silent node":
     "leave replicated deploy snapshot move:n3 stop-weft:n3 revert:n1",
   "a global service's missing disk": "stay global deploy unmount:n2 mount:n2",
+  "a global service's new name without its disk":
+    "stay global backup deploy restore unmount:n3 rename-stack",
+  "scaling up and down without the disk": `stay replicated ${ON_N2} unmount:n2 scale-2 scale-1`,
+  "a second scale-up after a replica has served alone": `stay replicated ${ON_N2} drain:n2 scale-2 scale-1 scale-2 activate:n2 scale-1`,
 };
 
 async function pass(seed: number, words?: readonly string[]): Promise<void> {

@@ -32,7 +32,7 @@ export function unusedCopies({ snapshot, service }: Subject): readonly Cause[] {
   const own = (claimantsIn(snapshot).get(name) ?? []).map(({ claim }) => claim);
   const live = own.filter((claim) => followsVolumes(labels) && hasReplica(snapshot, claim));
   const isUnused = ({ volume, place, state, claims, leftBy }: Copy) =>
-    (state === "unknown" || state === "current") &&
+    (state === "unknown" || state === "current" || state === "missing") &&
     leftBy.length === 0 &&
     claims.every((claim) =>
       claim.service === name ? !live.includes(claim) : serviceOf(snapshot, claim) === undefined,
@@ -56,9 +56,12 @@ export function unusedCopies({ snapshot, service }: Subject): readonly Cause[] {
   return [...new Set(volumes)].flatMap((volume) => {
     const unused = copiesOf(snapshot, volume).filter(isUnused);
     const isHarmful = unused.some(hasWrites);
-    const copies = unused.filter(isHarmful ? hasWrites : isAllowed);
+    const copies = unused.filter(
+      isHarmful ? hasWrites : (copy) => isAllowed(copy) && copy.state !== "missing",
+    );
     const [first] = copies;
     if (first === undefined) return [];
+    const mount = first.state === "missing" ? `${diskAdvice(first.place.name)} ` : "";
     const back = live.some((claim) => claim.volume === volume)
       ? `To continue with the copy on ${first.place.name}, run ${choiceOf(snapshot, "return", first)}.`
       : "To use the copy again, scale the service up.";
@@ -67,9 +70,13 @@ export function unusedCopies({ snapshot, service }: Subject): readonly Cause[] {
       severity: "warning",
       ...(isHarmful ? {} : { harm: "none" }),
       problem: `volume ${volume} ${isHarmful ? "has other writes" : "also exists"} on ${someOf(copies.map(({ place }) => place.name))}, where no task uses it`,
-      fix: `${back} To give it up, run ${choiceOf(snapshot, "forget", first)}.`,
+      fix: `${mount}${back} To give it up, run ${choiceOf(snapshot, "forget", first)}.`,
     });
   });
+}
+
+export function diskAdvice(node: string): string {
+  return `If a disk of ${node} is not mounted, mount it and restart the Docker Engine.`;
 }
 
 /** The vanished copies whose replicas run on other ones. */
@@ -85,14 +92,18 @@ export function lostCopies({ snapshot, service, wanted }: Subject): readonly Cau
             task.status.state === "running" && (task.slot !== undefined || task.nodeID === node.id),
         )
         .filter((task) => mountedVolumesOn(node, task).includes(volume))
-        .some((task) => writers.some((writer) => isSameWriter(writer, writerOf(task))));
+        .some((task) =>
+          writers.some(
+            (writer) => isSameWriter(writer, writerOf(task)) || !serviceOf(snapshot, writer),
+          ),
+        );
       if (!isLacked) return [];
       const place = locationOf(node);
       return cause({
         kind: "data-elsewhere",
         severity: "warning",
         problem: `the task may run without its data: volume ${volume} ${hasVolume(node, volume) ? "was replaced" : "is missing"} on ${place.name}`,
-        fix: `If a disk of ${place.name} is not mounted, mount it and restart the Docker Engine. To continue with the present copy, as after a restored backup, run ${choiceOf(snapshot, "forget", { volume, place })}.`,
+        fix: `${diskAdvice(place.name)} To continue with the present copy, as after a restored backup, run ${choiceOf(snapshot, "forget", { volume, place })}.`,
       });
     }),
   );

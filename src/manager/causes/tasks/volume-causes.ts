@@ -50,7 +50,7 @@ import { returnOrRemovalFix } from "../nodes/node-causes.ts";
 import { removalFix } from "../nodes/node-removal.ts";
 import { merged, nodeOf, type Subject, type TaskCause } from "../subject.ts";
 import { namesOf, nodeName, slotName, someOf } from "../words.ts";
-import { lostCopies, unusedCopies, withoutReport } from "./unused-copies.ts";
+import { diskAdvice, lostCopies, unusedCopies, withoutReport } from "./unused-copies.ts";
 import {
   awaitedCopiesOf,
   choiceOf,
@@ -108,7 +108,7 @@ function waitForData(problem: string, fix: Advice): TaskCause {
 }
 
 function diskFix(node: string): string {
-  return `If a disk of ${node} is not mounted, mount it and restart the Docker Engine. To restore a backup there, scale the service to 0 first.`;
+  return `${diskAdvice(node)} To restore a backup there, scale the service to 0 first.`;
 }
 
 /** The fix for a copy that keeps a task from its node. */

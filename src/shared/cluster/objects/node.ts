@@ -222,8 +222,8 @@ export interface VolumeClaim {
   readonly wasListed?: true;
   /** The volume has vanished under a service that stays. A removal of the service then gives no fresh start. */
   readonly isAwaited?: true;
-  /** The replica last ran beside one with a lower slot. A user who scales down expects to leave its data behind. */
-  readonly isAdded?: true;
+  /** Whether the replica has always run beside one with a lower slot. A user who scales down expects to leave its data behind. */
+  readonly isAdded?: boolean;
   /** The other copies that the replica has written, in the order in which it left them. */
   readonly left?: readonly VolumePlace[];
 }
