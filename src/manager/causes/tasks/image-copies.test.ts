@@ -6,6 +6,7 @@ import { decodeFindings, encodeFindings } from "../../../shared/protocol/wire/fi
 import { createMemoryStore } from "../../store/testing/memory-store.ts";
 import { diagnoser } from "../diagnosis.ts";
 import { taskErrors } from "../task-errors.ts";
+import { imageCauses } from "./image-copies.ts";
 
 async function errorOf(task: Task): Promise<string | undefined> {
   const [store, node] = [createMemoryStore(), makeNode()];
@@ -49,4 +50,6 @@ test("a stopped service reports its lost image, and that of its rollback", () =>
     "no reachable node has the earlier image app, which a rollback needs",
   ]);
   assert.deepEqual(problemsOf("replaced"), []);
+  const [lost] = imageCauses({ ...service, imageProblems: { new: "lost" } });
+  assert.match(lost?.fix ?? "", new RegExp(`update --image app ${service.spec.name}'`));
 });

@@ -1,9 +1,9 @@
 /** Images without a registry: a task's copy from another node, and images that the cluster has lost or may lose. */
 
 import { bytesText } from "../../../base/text/byte-size.ts";
-import { command } from "../../../base/text/shell-command.ts";
 import type { Service, Task } from "../../../shared/cluster/objects.ts";
 import { type Cause, cause } from "../cause.ts";
+import { advice, update } from "../commands.ts";
 
 /** The progress of a task's copy. Undefined if it waits for none. */
 export function copyProgress({ status }: Task): string | undefined {
@@ -29,10 +29,7 @@ export function imageCauses({ spec, previousSpec, imageProblems = {} }: Service)
     const lost = {
       problem: `no reachable node has ${image}, which ${template === present ? "new tasks need" : "a rollback needs"}`,
       ...(template === present
-        ? {
-            fix: `Bring back a node that has it. Or build or load it on a manager, and deploy there again or run ${command("docker", "service", "update", "--image", name)}.`,
-            changesSpec: true as const,
-          }
+        ? advice`Bring back a node that has it. Or build or load it on a manager, and deploy there again or run ${update(spec, "--image", name)}.`
         : {
             fix: "Bring back a node that has it, or do not roll back. The next update ends this warning.",
           }),
