@@ -23,7 +23,7 @@ import { proxyProtocolRules, trustedHeaderRules } from "./trust-rules.ts";
 export const LATENCY_KEY_FACTOR = 100;
 /** This bucket counts the responses with status 400 once more. */
 export const REJECTED_BUCKET = 99;
-/** The same for the statuses from 500 on. */
+/** The same for the statuses from 500 on. 501 and 505 only refuse a client's method or HTTP version. */
 export const ERRED_BUCKET = REJECTED_BUCKET - 1;
 /** Limits a request's headers, and a command with a certificate. Each GET copies a whole buffer: see README.md. */
 export const BUFFER_BYTES = 32_768;
@@ -179,7 +179,7 @@ ${forwardingRules(sockets, scheme)}
   http-response set-var(txn.bucket) date(0,ms),sub(txn.began),map_int_int(${map("latencies")})
   http-response track-sc0 var(txn.index),mul(${LATENCY_KEY_FACTOR}),add(txn.bucket) table latencies
   http-response track-sc2 var(txn.index),mul(${LATENCY_KEY_FACTOR}),add(${REJECTED_BUCKET}) table latencies if { status 400 }
-  http-response track-sc2 var(txn.index),mul(${LATENCY_KEY_FACTOR}),add(${ERRED_BUCKET}) table latencies if { status ge 500 }
+  http-response track-sc2 var(txn.index),mul(${LATENCY_KEY_FACTOR}),add(${ERRED_BUCKET}) table latencies if { status ge 500 } !{ status 501 505 }
 
   # gRPC-Web works over HTTP/1.1.
   use_backend g%[var(txn.index)] if { req.fhdr(content-type) -i -m reg '^application/grpc($|[+;])' }

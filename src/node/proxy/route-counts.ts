@@ -25,10 +25,10 @@ export interface RawCounts {
 
 /** The requests that the proxy has tried to pass to a task. */
 export interface Outcomes {
-  /** With any status but 400 and 5xx. */
+  /** With a status that is neither `rejected` nor `erred`. */
   readonly answered: number;
   readonly rejected: number;
-  /** With a 5xx status from the task. */
+  /** With a 5xx status from the task, except 501 and 505. */
   readonly erred: number;
   /** The connection failed, or the response was missing or invalid. */
   readonly unanswered: number;

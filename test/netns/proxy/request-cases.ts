@@ -63,6 +63,16 @@ export function requestCases(root?: string): void {
     ]);
   });
 
+  it("does not blame a task that refuses a client's method or HTTP version", async () => {
+    await host.apply([route("static", [a])]);
+    assert.deepEqual(await host.proxy.failingRoutes(), []);
+    for (const status of [501, 505]) {
+      for (let count = 0; count < ERRORS_MIN; count++)
+        await ask(`http://static.test/status/${status}`);
+      assert.deepEqual(await host.proxy.failingRoutes(), []);
+    }
+  });
+
   it("takes an exact name before a wildcard, and a longer path before a shorter one", async () => {
     await host.apply([
       route("all", [c], { hosts: ["*.shop.test"] }),
