@@ -248,6 +248,7 @@ export const ROUTE_MISTAKES: Readonly<Record<string, Mistake>> = {
     options: "-l weft.http.default=80 nginx",
     request: requestFor("other"),
     says: /all other names got 400[^]*PROXY protocol/,
+    isRemark: true,
     byHand: `--label-rm weft.http.default ${routed("other").replaceAll("-l ", "--label-add ")} --label-add weft.http.port=80`,
   },
 };

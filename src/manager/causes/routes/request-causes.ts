@@ -44,6 +44,8 @@ export function requestCauses(
         return cause({
           kind: kind === "erring" ? "server-errors" : "proxy",
           severity: kind === "rejected" ? "warning" : "failing",
+          // Any client can send bad requests.
+          ...(kind === "rejected" ? { harm: "none" } : {}),
           problem: `on ${namesOf(nodes)}: the last requests for ${names} got ${resultText(route, kind)}`,
           ...adviceOf(service, route, kind),
           nodeIDs: nodes.map(({ id }) => id),

@@ -24,7 +24,7 @@ const INGRESS = { network: { id: "in" as NetworkID, name: "ingress" }, addresses
 const reporting = (id: string, ...proxyProblems: ProxyProblem[]) =>
   makeNode({ id, hostname: id, description: { proxyProblems } });
 
-async function causesOf(
+async function diagnosisOf(
   [service = shop(), ...others]: readonly Service[],
   nodes: readonly Node[] = [reporting("n1")],
   init: TaskInit = {},
@@ -36,8 +36,11 @@ async function causesOf(
     const place = { serviceID: service.id, nodeID: "n1", networksAttachments: [INGRESS] };
     tx.put("task", makeTask({ ...place, ...init }));
   });
-  return diagnoser(store.view(), 0)(service).causes;
+  return diagnoser(store.view(), 0)(service);
 }
+
+const causesOf = async (...given: Parameters<typeof diagnosisOf>) =>
+  (await diagnosisOf(...given)).causes;
 
 const problemsOf = async (...given: Parameters<typeof causesOf>) =>
   (await causesOf(...given)).map(({ problem }) => problem);
@@ -125,12 +128,20 @@ test("failing requests concern their own route, and tasks that have answered kee
     return (await causesOf([shop()], [node])).map(({ fix }) => fix);
   };
   assert.match(
-    (await fixesOf({ serviceID: "shop", kind: "rejected" })).join(),
+    (await fixesOf({ serviceID: "shop", kind: "unanswered" })).join(),
     /scheme=https shop/,
   );
   assert.deepEqual(await fixesOf({ serviceID: "shop", kind: "lapsed" }), [""]);
   assert.deepEqual(await fixesOf({ serviceID: "shop", name: "gone", kind: "lapsed" }), []);
   assert.deepEqual(await fixesOf({ serviceID: "other", kind: "lapsed" }), []);
+});
+
+test("a client's bad requests cause a remark with advice, and no problem", async () => {
+  const failingRoutes = [{ serviceID: "shop", kind: "rejected" }] as const;
+  const node = makeNode({ id: "n1", description: { failingRoutes } });
+  const { causes, advice } = await diagnosisOf([shop()], [node]);
+  assert.deepEqual(causes, []);
+  assert.match([...advice].join(), /got 400.*scheme=https shop/);
 });
 
 test("a host's problem concerns only the services that need the broken part", async () => {
