@@ -69,7 +69,11 @@ for (const [order, count] of [
   });
 }
 
-for (const fact of ["unhealthy", "interrupted"] as const) {
+for (const [fact, report] of [
+  ["unhealthy", { unhealthy: true }],
+  ["interrupted", { interrupted: true }],
+  ["paused", { findings: { paused: true } }],
+] as const) {
   test(`a drained task serves until its successor runs, if the other replica is ${fact}`, async () => {
     await using cluster = await SimulatedCluster.of(["n1", "n2", "n3"]);
     await cluster.createService({ ...PUBLISHED, replicas: 2 });
@@ -77,7 +81,7 @@ for (const fact of ["unhealthy", "interrupted"] as const) {
     assert.ok(drained?.nodeID && other);
     for (const id of ["n1", "n2", "n3"]) cluster.slow.add(id);
     await cluster.store.update((tx) =>
-      tx.put("task", { ...other, status: { ...other.status, [fact]: true } }),
+      tx.put("task", { ...other, status: { ...other.status, ...report } }),
     );
     await cluster.changeNode(drained.nodeID, { availability: "drain" });
     assert.equal(cluster.running("s")[0]?.id, drained.id);

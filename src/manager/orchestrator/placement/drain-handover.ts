@@ -95,9 +95,9 @@ function mayGetNode(context: ServiceContext, task: Task): boolean {
 
 /** The service's serving tasks, if all of them have to leave. The first one keeps the service reachable. */
 const lastServing = onceForEach(({ tasks, nodes, rules }: SlotContext): readonly Task[] => {
-  const serving = tasks.filter(
-    (task) => isWanted(task) && isServing(task, nodes) && task.status.interrupted !== true,
-  );
+  const serving = tasks
+    .filter((task) => isWanted(task) && isServing(task, nodes))
+    .filter(({ status }) => status.interrupted !== true && status.findings?.paused !== true);
   return serving.every(rules.mustLeave) ? serving : [];
 });
 
