@@ -136,9 +136,13 @@ export class EngineProxy {
   }
 
   /** Opens a stream such as `/events`. The caller reads or destroys it. */
-  open(path: string, signal: AbortSignal): Promise<IncomingMessage> {
+  open(
+    path: string,
+    signal: AbortSignal,
+    headers: readonly string[] = [],
+  ): Promise<IncomingMessage> {
     return new Promise((resolve, reject) => {
-      const upstream = this.#request("GET", path, ["Host", "docker"], signal);
+      const upstream = this.#request("GET", path, ["Host", "docker", ...headers], signal);
       upstream.on("error", (error) => reject(this.#away(error)));
       upstream.on("response", resolve);
       upstream.end();

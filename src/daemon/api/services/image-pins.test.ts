@@ -145,6 +145,24 @@ for (const hasTag of [true, false]) {
   });
 }
 
+test("an update by CLI 29 keeps the digest if the registry refuses the service's login", async () => {
+  const path = "/distribution/app%3A1/json";
+  const update = async (status: number, login = {}) => {
+    api.engine.answers.set(`GET ${path}`, [status, "{}"]);
+    await api.get(`/services/app/update?version=${stored().version.index}&registryAuthFrom=spec`, {
+      method: "POST",
+      body: JSON.stringify({ Name: "app", TaskTemplate: { ContainerSpec: { Image: "app:1" } } }),
+      headers: { "user-agent": "Docker-Client/29.5.2 (linux)", ...login },
+    });
+    const lookup = api.engine.seen.findLast(({ url }) => url === path);
+    return [storedImage(), pin(), lookup?.headers["x-registry-auth"]];
+  };
+  build("1");
+  await write({ Image: RESOLVED });
+  assert.deepEqual(await update(429, { "x-registry-auth": "e30=" }), [RESOLVED, undefined, "e30="]);
+  assert.deepEqual(await update(200), ["app:1", undefined, "e30="]);
+});
+
 test("a client that drops the digest without a refusal gets the tag, and not the manager's image", async () => {
   build("1");
   api.engine.answers.set("GET /distribution/app:1/json", [200, "{}"]);

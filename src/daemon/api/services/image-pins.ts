@@ -60,12 +60,16 @@ async function imageFor(call: ApiCall): Promise<FoundImage | typeof STORED_DIGES
   if (digest !== undefined) return undefined;
   const [snapshot, reference] = [backend.manager()?.store.view(), call.params["id"]];
   if (snapshot === undefined) return lookup?.found;
-  const stored = reference === undefined ? undefined : findService(snapshot, reference).spec;
+  const stored = reference === undefined ? undefined : findService(snapshot, reference);
   // This manager's tag may be older than the version that runs.
-  if (stored !== undefined && losesDigest(stored, spec))
-    return lookup?.hasFailed ? STORED_DIGEST : undefined;
+  if (stored !== undefined && losesDigest(stored.spec, spec)) {
+    const hasFailed =
+      lookup?.hasFailed ??
+      (clientOf(call).omitsLookup && (await isLookupRefused(call, name, stored)));
+    return hasFailed ? STORED_DIGEST : undefined;
+  }
   if (lookup !== undefined) return lookup.found;
-  const kind = pinWithoutLookup(call, stored, spec);
+  const kind = pinWithoutLookup(call, stored?.spec, spec);
   if (kind === undefined) return undefined;
   const path = `/images/${encodeURIComponent(name)}/json`;
   const answer = await engine.askIfRunning("GET", path, call.signal);
@@ -77,17 +81,41 @@ async function imageFor(call: ApiCall): Promise<FoundImage | typeof STORED_DIGES
   return { ...local, image: { ...local.image, isSpare: true } };
 }
 
+/** `cli` is the major version of Docker's CLI, and NaN for other clients. */
+function clientOf(call: ApiCall): {
+  readonly cli: number;
+  readonly isUpdate: boolean;
+  readonly omitsLookup: boolean;
+} {
+  const cli = Number(/^Docker-Client\/(\d+)/.exec(call.request.headers["user-agent"] ?? "")?.[1]);
+  // `service update` sends this parameter. `service scale` and `stack deploy` do not.
+  const isUpdate = call.query.has("registryAuthFrom");
+  // This CLI makes no lookup for `service update --image` (docker/cli#7302).
+  const omitsLookup = isUpdate && cli >= FIRST_CLI_WITHOUT_LOOKUP;
+  return { cli, isUpdate, omitsLookup };
+}
+
+/** Makes the lookup that the CLI has omitted, with the login that the nodes would use for their pulls. */
+async function isLookupRefused(
+  { context, request, signal }: ApiCall,
+  image: string,
+  service: Service,
+): Promise<boolean> {
+  const login = request.headers["x-registry-auth"] || service.registryAuth;
+  const headers = typeof login === "string" ? ["X-Registry-Auth", login] : [];
+  const path = `/distribution/${encodeURIComponent(image)}/json`;
+  const answer = await context.engine.open(path, signal, headers);
+  answer.destroy();
+  return answer.statusCode !== 200;
+}
+
 /** Whether a write without a lookup takes the tag's present image, and how. `stored` is undefined for a new service. */
 function pinWithoutLookup(
   call: ApiCall,
   stored: ServiceSpec | undefined,
   spec: ServiceSpec,
 ): "pin" | "spare" | undefined {
-  const cli = Number(/^Docker-Client\/(\d+)/.exec(call.request.headers["user-agent"] ?? "")?.[1]);
-  // `service update` sends this parameter. `service scale` and `stack deploy` do not.
-  const isUpdate = call.query.has("registryAuthFrom");
-  // This CLI makes no lookup for `service update --image` (docker/cli#7302).
-  const omitsLookup = isUpdate && cli >= FIRST_CLI_WITHOUT_LOOKUP;
+  const { cli, isUpdate, omitsLookup } = clientOf(call);
   const { pinnedImage, forceUpdate } = stored?.taskTemplate ?? {};
   // Another spelling shows that the user has named the image too.
   if (stored?.taskTemplate.containerSpec.image !== spec.taskTemplate.containerSpec.image) {
