@@ -99,6 +99,18 @@ test("in a network: virtual IPs and ready tasks, without draining ones", () => {
   for (const [name, type, expected] of rows) assert.deepEqual(ask(name, type), expected, name);
 });
 
+test("a paused or suspected replica keeps its own names, until a successor has them", () => {
+  const suspect = { ...endpoint(7, "draining"), suspect: true as const };
+  const beside = (...others: readonly MeshEndpoint[]) => {
+    const db = { serviceID: "db", serviceName: "db", ports: [], endpoints: [suspect, ...others] };
+    const ask = answers(networkNames({ ...NETWORK, services: [db] }));
+    return ["web.7.t7", "host7", "db"].flatMap((name) => ask(name));
+  };
+  assert.deepEqual(beside(endpoint(5)), ["10.0.1.7", "10.0.1.7", "10.0.1.5"]);
+  const successor = { ...endpoint(8, "starting"), aliases: ["host7"] };
+  assert.deepEqual(beside(endpoint(5), successor), ["10.0.1.7", "10.0.1.8", "10.0.1.5"]);
+});
+
 test("beside ready tasks, a service's own tasks find starting ones too, and other clients do not", () => {
   const begun = { ...endpoint(6, "starting"), begun: true as const };
   const endpoints = [endpoint(5), begun, endpoint(7, "starting"), endpoint(8, "draining")];

@@ -101,11 +101,19 @@ const overlayServiceGroups = onceForEach((service: MeshService): readonly NameGr
   const tasks = { names: lower(names.map((name) => `tasks.${name}`)), ...found };
   // Stack files often set the service's name as hostname. That name must still resolve to the virtual IP.
   const taken = new Set(lower(names));
-  const entryOf = (endpoint: MeshEndpoint) =>
-    endpointEntry({
+  // A suspect leaves its hostname to a successor or a replica that has the same one.
+  const inUse = new Set(
+    endpoints.flatMap((one) => (one.state === "draining" ? [] : (one.aliases ?? []))),
+  );
+  const entryOf = (endpoint: MeshEndpoint) => {
+    const kept = endpoint.aliases?.filter(
+      (one) => endpoint.state !== "draining" || !inUse.has(one),
+    );
+    return endpointEntry({
       ...endpoint,
-      aliases: lower(endpoint.aliases ?? []).filter((one) => !taken.has(one)),
+      aliases: lower(kept ?? []).filter((one) => !taken.has(one)),
     });
+  };
   if (endpoints.length <= ENDPOINTS_PER_GROUP_MAX) {
     return [{ id: serviceID, entries: [own, tasks, ...endpoints.map(entryOf)] }];
   }
@@ -140,12 +148,12 @@ const containerGroup = onceForEach(
 
 /**
  * A starting task's name already resolves, because the task may wait for its own peers. A draining task's name exists but
- * has no address.
+ * has no address. A suspect keeps its address, because its peers may still reach it.
  */
 function endpointEntry(endpoint: MeshEndpoint): NameEntry {
-  const { taskName = "", aliases = [], state } = endpoint;
+  const { taskName = "", aliases = [], state, suspect } = endpoint;
   const names = lower([taskName, ...aliases]);
-  if (state === "draining") return { names };
+  if (state === "draining" && suspect !== true) return { names };
   const addresses = addressesOf(endpoint);
   const reverse = taskName.toLowerCase();
   return { names, addresses, ...(isDomainName(reverse) ? { reverse } : {}) };
