@@ -9,13 +9,15 @@ runner=$PWD/dist/cluster-runner
 main() {
   if has dpkg-deb && has apt-get && has npm && [ "$(uname -s)" = Linux ]; then
     scripts/setup.sh deps
-    PATH=$PWD/node_modules/.bin:$PATH program=scripts/cluster.ts
+    PATH=$PWD/node_modules/.bin:$PATH program=scripts/cluster.ts bin=$PWD/bin
+    # `weft ui` needs its compiled page.
+    node --run compile
   else
     fetch_runner
-    PATH=$runner:$PATH program=$runner/cluster.mjs
+    PATH=$runner:$PATH program=$runner/cluster.mjs bin=$runner/bin
   fi
   # shellcheck disable=SC2086 # lists of words
-  exec node --disable-warning=ExperimentalWarning "$program" ${SETUP:-} -- $HOSTS
+  exec node --disable-warning=ExperimentalWarning "$program" "$bin" ${SETUP:-} -- $HOSTS
 }
 
 fetch_runner() {

@@ -165,6 +165,8 @@ export function labEnvironment(
   return {
     PATH: `${standard}:${dirname(process.execPath)}`,
     HOME: process.env["HOME"] ?? "/root",
+    // The context in that home may name a real cluster, which `docker` and `weft` would follow.
+    DOCKER_CONTEXT: "default",
     LANG: "C.UTF-8",
     TERM: process.env["TERM"] ?? "dumb",
     // The lab's own programs are small, so a cache of compiled code saves most of their start.

@@ -61,6 +61,8 @@ describe("make cluster without Debian's tools", { skip: skip ?? false }, () => {
     assert.match(await packages(), new RegExp(`^\\S+_${architecture}\\.deb\\n$`));
     await laptop.sh(/docker context create .*/.exec(output)?.[0] ?? assert.fail(output));
     assert.match(await laptop.sh("docker node ls"), /n1 +Ready +Active +Leader/);
+    const [path] = /export PATH=.*/.exec(output) ?? assert.fail(output);
+    assert.match(await laptop.sh(`${path}; weft nodes`), /n1/);
   });
 
   it("builds nothing for the next installation, also not on the manager of that context", async () => {

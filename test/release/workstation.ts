@@ -70,6 +70,11 @@ export class Workstation {
   }
 
   sh(commands: string): Promise<string> {
-    return this.#machine.execOk([...AS_USER, "sh", "-ec", `unset DOCKER_HOST; ${commands}`]);
+    return this.#machine.execOk([
+      ...AS_USER,
+      "sh",
+      "-ec",
+      `unset DOCKER_HOST DOCKER_CONTEXT; ${commands}`,
+    ]);
   }
 }

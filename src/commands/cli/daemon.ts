@@ -3,6 +3,7 @@
 import { installation } from "../../base/installation.ts";
 import { createLogger } from "../../base/logger.ts";
 import type { Command } from "./command.ts";
+import { requireKernelAccess } from "./kernel-access.ts";
 import { allBut } from "./options/actions.ts";
 import { DEFAULT_CONFIG_FILE, EXECUTABLE } from "./options/common-options.ts";
 import { DAEMON_OPTIONS } from "./options/daemon-options.ts";
@@ -28,6 +29,7 @@ export const daemonCommand: Command = {
     "weft daemon --publish-default-address eth1 --publish-default-address lo",
   ],
   async run(words) {
+    requireKernelAccess();
     const { daemonSettingsOf } = await import("./options/daemon-settings.ts");
     // Check all options first: the keeper that the daemon starts outlives a daemon that fails.
     const settings = daemonSettingsOf(words);

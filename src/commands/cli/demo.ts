@@ -1,6 +1,7 @@
 /** `weft demo` */
 import { installation } from "../../base/installation.ts";
 import type { Command } from "./command.ts";
+import { requireKernelAccess } from "./kernel-access.ts";
 import { UsageError } from "./usage-error.ts";
 
 export const demoCommand: Command = {
@@ -11,6 +12,7 @@ export const demoCommand: Command = {
   ],
   exitStatuses: { 0: "every step succeeded", 1: "a step failed" },
   async run(words) {
+    requireKernelAccess();
     if (words.length > 0) throw new UsageError(`unexpected argument '${words[0]}'`);
     if (installation.kind !== "checkout")
       throw new Error(

@@ -1,6 +1,7 @@
 /** `weft docker-socket` */
 import { API_SOCKET, engineSocketOf } from "../../base/net/engine-socket.ts";
 import type { Command } from "./command.ts";
+import { stayOnThisHost } from "./connection/local-commands.ts";
 import { DAEMON_OPTIONS, readHostOptions } from "./options/daemon-options.ts";
 import type { OptionTable } from "./options/options.ts";
 
@@ -27,6 +28,7 @@ export const dockerSocketCommand: Command = {
     const [first, ...rest] = words;
     const api = first === "cluster" || first === "engine" ? first : undefined;
     const options = readHostOptions(OPTIONS, api === undefined ? words : rest);
+    await stayOnThisHost(options.host);
     const path = options["docker-host"].replace(/^unix:\/\//, "");
     const { DockerSocket } = await import("../../daemon/host/docker-socket.ts");
     const socket = new DockerSocket({ path });

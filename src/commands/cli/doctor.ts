@@ -4,6 +4,7 @@ import { messageOf } from "../../base/errors.ts";
 import { exitCodeOf, type Finding, fail, ok, renderFindings } from "../doctor/finding.ts";
 import { askDaemon } from "./ask-daemon.ts";
 import type { Command } from "./command.ts";
+import { stayOnThisHost } from "./connection/local-commands.ts";
 import {
   choiceOf,
   DEFAULT_CONFIG_FILE,
@@ -32,6 +33,7 @@ export const doctorCommand: Command = {
   examples: ["weft doctor", "weft doctor --format json | jq '.[] | select(.level != \"ok\")'"],
   async run(words) {
     const options = readHostOptions(OPTIONS, words);
+    await stayOnThisHost(options.host);
     const format = choiceOf("format", TABLE_FORMATS, options.format);
     const [{ probeHost }, { findingsOf }] = await Promise.all([
       import("../doctor/probe.ts"),

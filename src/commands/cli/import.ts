@@ -6,13 +6,15 @@ import { createLogger } from "../../base/logger.ts";
 import { withoutRpcWords } from "../../base/text/rpc-words.ts";
 import { askDaemon } from "./ask-daemon.ts";
 import type { Command } from "./command.ts";
+import { findManagerSocket, LOCAL_HOST } from "./connection/find-daemon.ts";
+import { stayOnThisHost } from "./connection/local-commands.ts";
 import { DAEMON_HOST_OPTION } from "./options/common-options.ts";
 import { DAEMON_OPTIONS } from "./options/daemon-options.ts";
 import { type OptionTable, readOptions, splitWords } from "./options/options.ts";
 import { UsageError } from "./usage-error.ts";
 
 const OPTIONS = {
-  host: DAEMON_HOST_OPTION,
+  host: { ...DAEMON_HOST_OPTION, value: "unix://PATH", help: "the daemon's socket" },
   "dry-run": { kind: "boolean", help: "copy: print the plan and make nothing" },
   only: {
     kind: "strings",
@@ -48,7 +50,9 @@ const OPTIONS = {
   "data-dir": DAEMON_OPTIONS["data-dir"],
 } as const satisfies OptionTable;
 
-export type ImportOptions = ReturnType<typeof readOptions<typeof OPTIONS>>;
+export type ImportOptions = ReturnType<typeof readOptions<typeof OPTIONS>> & {
+  readonly host: string;
+};
 
 const SOURCE =
   "SOURCE is a manager of the old Swarm, as ssh://root@n1 or unix:///var/run/docker.sock, or a file of --save.";
@@ -99,15 +103,20 @@ export const importCommand: Command = {
     };
     if (action === "copy" && first !== undefined && names.length === 1) {
       const { copyStep } = await import("../import/copy-step.ts");
-      return await copyStep(first, options, context);
+      // With --save, the step asks no daemon of Weft.
+      const host = options.save === undefined ? await findManagerSocket(options.host) : LOCAL_HOST;
+      return await copyStep(first, { ...options, host }, context);
     }
     if (action === "start" && first !== undefined) {
       const { startStep } = await import("../import/start-step.ts");
-      return await startStep(names, options, context);
+      const host = await findManagerSocket(options.host);
+      return await startStep(names, { ...options, host }, context);
     }
     if (action === "host" && first !== undefined && names.length === 1) {
       if (options.token === undefined)
         throw new UsageError("host needs the --token of Weft's cluster");
+      const { host = LOCAL_HOST } = options;
+      await stayOnThisHost(host);
       const token = options.token.trim();
       const backupFile = join(options["data-dir"], "old-swarm.tar");
       const check = async (manager: string) => {
@@ -117,11 +126,11 @@ export const importCommand: Command = {
           token,
           log: createLogger({ level: "error" }),
           engineSocket: options["docker-host"].replace(/^unix:\/\//, ""),
-          askDaemon: (path) => askDaemon(options.host, path),
+          askDaemon: (path) => askDaemon(host, path),
         });
       };
       const { hostStep } = await import("../import/host-step.ts");
-      return await hostStep(first, { ...options, token, backupFile, check }, context);
+      return await hostStep(first, { ...options, host, token, backupFile, check }, context);
     }
     throw new UsageError("expected 'copy SOURCE', 'host ADDRESS' or 'start NAME...'");
   },

@@ -2,6 +2,7 @@
 import { createLogger } from "../../base/logger.ts";
 import { keeperVersion } from "../../node/keeper/keeper-version.ts";
 import type { Command } from "./command.ts";
+import { requireKernelAccess } from "./kernel-access.ts";
 import { EXECUTABLE, logLevelOf } from "./options/common-options.ts";
 import { DAEMON_OPTIONS, readHostOptions } from "./options/daemon-options.ts";
 import type { OptionTable } from "./options/options.ts";
@@ -24,6 +25,7 @@ export const keeperCommand: Command = {
   ],
   options: OPTIONS,
   async run(words) {
+    requireKernelAccess();
     const options = readHostOptions(OPTIONS, words);
     const dataDir = options["data-dir"];
     const logLevel = logLevelOf(options["log-level"]);

@@ -11,7 +11,7 @@ const MAIN = join(import.meta.dirname, "main.ts");
 function weft(...words: readonly string[]) {
   const { status, stdout, stderr } = spawnSync(process.execPath, [MAIN, ...words], {
     encoding: "utf8",
-    env: { ...process.env, NODE_NO_WARNINGS: "1" },
+    env: { ...process.env, NODE_NO_WARNINGS: "1", DOCKER_HOST: "", DOCKER_CONTEXT: "default" },
     timeout: 120_000,
   });
   return { status, stdout, stderr };

@@ -62,6 +62,8 @@ export const setupCommand: Command = {
 export interface SetupCaller {
   readonly packages: PackageSource;
   readonly commandWith: Wishes["commandWith"];
+  /** The directory with the `weft` for this machine. */
+  readonly binDirectory: string;
 }
 
 export async function runSetup(words: readonly string[], caller?: SetupCaller): Promise<void> {
@@ -86,6 +88,7 @@ export async function runSetup(words: readonly string[], caller?: SetupCaller): 
       ? {}
       : { encryption: choiceOf("encryption", ENCRYPTION_CHOICES, choice) }),
     commandWith: caller?.commandWith ?? typed,
+    binDirectory: caller?.binDirectory,
     hosts: connectionsTo(operands).map(remoteHost),
     isDryRun: options["dry-run"],
     waiter: { monotonic: () => performance.now(), sleep },

@@ -4,6 +4,7 @@ import { systemClock } from "../../base/clock.ts";
 import { parseTcpAddress } from "../../daemon/api/server/address.ts";
 import { askDaemon, streamFromDaemon } from "./ask-daemon.ts";
 import type { Command } from "./command.ts";
+import { hasKernelAccess } from "./kernel-access.ts";
 import { DAEMON_HOST_OPTION } from "./options/common-options.ts";
 import { type OptionTable, readOptions } from "./options/options.ts";
 import { readTlsFiles } from "./options/tls-files.ts";
@@ -28,13 +29,13 @@ export const uiCommand: Command = {
   summary: "Serve a live page of the whole cluster",
   description: [
     "Prints the address of a page that shows problems, nodes, services, tasks and their traffic as they change. The page cannot change anything. It is served until Ctrl-C, or until its SSH session ends.",
-    "On a manager the page also shows the tasks' logs. The address contains a secret token, so treat it as a password.",
-    "By default only this host can open it. From another one, forward the port by SSH and open the printed address there. Any other address than loopback needs the three TLS files, and a certificate in the browser.",
+    "If the command asks a manager, the page also shows the tasks' logs. The address contains a secret token, so treat it as a password.",
+    "By default only this machine can open it, so type the command where your browser runs. Any other address than loopback needs the three TLS files, and a certificate in the browser.",
   ],
   options: OPTIONS,
   examples: [
     "weft ui",
-    "ssh -L 9481:127.0.0.1:9481 root@n1 weft ui",
+    "weft ui --host ssh://root@n1",
     "weft ui --listen 192.168.99.100:9481 --tlscacert ca.pem --tlscert cert.pem --tlskey key.pem",
   ],
   async run(words) {
@@ -48,11 +49,10 @@ export const uiCommand: Command = {
         `--listen ${listen} is open to other hosts: add --tlscacert, --tlscert and --tlskey`,
       );
     }
-    const [{ ClusterFeed }, { UIServer }, { readPageAssets }, { sessionEnd }] = await Promise.all([
+    const [{ ClusterFeed }, { UIServer }, { readPageAssets }] = await Promise.all([
       import("../ui/cluster-feed.ts"),
       import("../ui/ui-server.ts"),
       import("../ui/page-assets.ts"),
-      import("../ui/session-end.ts"),
     ]);
     const ask = (path: string) => askDaemon(host, path);
     await ask("/weft/overview");
@@ -65,7 +65,10 @@ export const uiCommand: Command = {
     process.stdout.write(`${await server.start(address.host, address.port)}\n`);
     await new Promise((resolve, reject) => {
       for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, resolve);
-      sessionEnd(systemClock).then(resolve, reject);
+      if (!hasKernelAccess()) return;
+      import("../ui/session-end.ts")
+        .then(({ sessionEnd }) => sessionEnd(systemClock))
+        .then(resolve, reject);
     });
     await server.stop();
     return 0;

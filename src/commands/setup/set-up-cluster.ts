@@ -9,12 +9,15 @@ import { CLUSTER_PORTS, closedPortsOf, openingAdvice } from "./closed-ports.ts";
 import type { PackageSource } from "./packages.ts";
 import { hasPackage, type Plan, planSetup, type Step, type Wishes } from "./plan.ts";
 import type { RemoteHost } from "./remote-host.ts";
+import { quoted } from "./ssh.ts";
 import { describeStep, takeStep, type Waiter } from "./steps.ts";
 import type { Survey } from "./survey.ts";
 
 export interface Setup extends Wishes, PackageSource {
   readonly hosts: readonly RemoteHost[];
   readonly isDryRun: boolean;
+  /** The directory with `weft`, if the user has not called it directly. */
+  readonly binDirectory?: string | undefined;
   readonly waiter: Waiter;
   readonly print: (line: string) => void;
 }
@@ -41,7 +44,7 @@ export async function setUpCluster(setup: Setup): Promise<void> {
   await carryOut(plan, surveys, setup);
   print("\nTesting the hosts and the paths between them");
   await examine(plan, surveys, setup);
-  print(`\n${contextAdvice(plan.manager)}`);
+  print(`\n${contextAdvice(plan.manager, setup)}`);
 }
 
 async function survey(hosts: readonly RemoteHost[]): Promise<readonly Survey[]> {
@@ -106,7 +109,10 @@ async function examine(plan: Plan, surveys: readonly Survey[], setup: Setup): Pr
   );
 }
 
-function contextAdvice({ destination, nodeID, isSocketSwitched }: Survey): string {
+function contextAdvice(
+  { destination, nodeID, isSocketSwitched }: Survey,
+  { binDirectory }: Setup,
+): string {
   const login = destination
     .replace("ssh://", "")
     .replace(/(?<=^|@)[\da-f]*:[\da-f]*:[\da-f:]*$/i, "[$&]");
@@ -114,6 +120,8 @@ function contextAdvice({ destination, nodeID, isSocketSwitched }: Survey): strin
   return [
     "The cluster is ready. To use it from this machine:",
     `  docker context create weft --docker 'host=${url}' && docker context use weft`,
+    ...(binDirectory === undefined ? [] : [`  export PATH=${quoted(binDirectory)}:"$PATH"`]),
+    "  weft nodes",
     ...(login.startsWith("root@")
       ? []
       : ["A user other than root has to be in that host's group docker."]),

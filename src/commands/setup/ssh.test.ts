@@ -42,6 +42,11 @@ test("a quoted word arrives unchanged, and the login's greetings are left out", 
   await assert.rejects(ssh.script("echo token; echo cause >&2; false; true"), { message: "cause" });
 });
 
+test("a script ignores the Docker settings of its login", async () => {
+  program("sudo", 'shift; DOCKER_HOST=ssh://other DOCKER_CONTEXT=other exec "$@"');
+  assert.equal(await ssh.script('echo "$DOCKER_HOST,$DOCKER_CONTEXT"'), ",default");
+});
+
 test("only other users than root need sudo", async () => {
   program("sudo", "echo 'sudo: a password is required' >&2; exit 1");
   await assert.rejects(ssh.script("true"), /NOPASSWD/);

@@ -40,7 +40,9 @@ export class Ssh {
 
   /** Runs a script up to its first failure. It is in no argument list, and does not begin unless all of it has arrived. */
   script(lines: string): Promise<string> {
-    const environment = 'export LC_ALL=C PATH="$PATH:/usr/sbin:/sbin"';
+    // Root's Docker context on that host may name another cluster.
+    const environment =
+      'unset DOCKER_HOST; export DOCKER_CONTEXT=default LC_ALL=C PATH="$PATH:/usr/sbin:/sbin"';
     return this.run(["sh", "-e"], `{\n${environment}\n${lines}\n} </dev/null; exit\n`);
   }
 

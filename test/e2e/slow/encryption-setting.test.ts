@@ -122,6 +122,7 @@ function sh(commands: string): Promise<string> {
     ANSIBLE_REMOTE_TMP: home,
     WEFT_HOST: api.host,
     DOCKER_HOST: api.host,
+    DOCKER_CONTEXT: "",
     DOCKER_API_VERSION: "1.41",
   };
   return runOk(["sh", "-ec", `cd; ${commands}`], { env });

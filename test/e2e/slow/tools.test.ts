@@ -4,6 +4,7 @@ import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { API_SOCKET, DISCOVERY_SOCKET } from "../../../src/base/net/engine-socket.ts";
+import { EXIT } from "../../../src/commands/cli/reports/why-text.ts";
 import { REPOSITORY } from "../../../src/lab/directories.ts";
 import { COMPOSE } from "../../../src/lab/docker-clis.ts";
 import type { Host } from "../../../src/lab/host.ts";
@@ -12,6 +13,7 @@ import type { Machine } from "../../../src/lab/machine.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
 import { TRAEFIK } from "../../soak/stacks/places.ts";
+import { createLaptopUser, onLaptop } from "../../support/laptop-user.ts";
 import { prepareCIKey, SSHD } from "../../support/manual/ci-key.ts";
 import { Guide } from "../../support/manual/guide.ts";
 import { Swarm, weft } from "../../support/swarm.ts";
@@ -19,7 +21,12 @@ import { ANSIBLE, TOFU, tofuSettings } from "../../support/tools.ts";
 
 const FILES = join(REPOSITORY, "test/e2e/tools");
 const PROMETHEUS = "/usr/bin/prometheus";
-const ENV = { DOCKER_HOST: `unix://${API_SOCKET}`, HOME: "/run", LC_ALL: "C.UTF-8" };
+const ENV = {
+  DOCKER_HOST: `unix://${API_SOCKET}`,
+  DOCKER_CONTEXT: "",
+  HOME: "/run",
+  LC_ALL: "C.UTF-8",
+};
 
 const missing = [TRAEFIK, COMPOSE, TOFU, SSHD, ANSIBLE, PROMETHEUS].find(
   (path) => !existsSync(path),
@@ -171,6 +178,39 @@ describe("Swarm's tools", { skip: skip ?? false }, () => {
     const count = ["docker", "-H", "ssh://ci@n1", "exec", "-i", "shell.1", "wc", "-c"];
     assert.equal(Number(await client.execOk(count, { stdin: Buffer.alloc(1e6) })), 1e6);
     assert.match(n1.daemonLog(), /msg="stream" .* login=ci request="POST \/exec\//);
+    await weft(n1, "docker-socket", "engine");
+  });
+
+  it("weft follows a context over SSH, for a user without root", async () => {
+    const client = swarm.client();
+    const sh = (commands: string) => client.execOk(onLaptop(commands));
+    const fails = async (commands: string, status: number, message: RegExp) => {
+      const { code, stderr } = await client.exec(onLaptop(commands));
+      assert.match(stderr, message);
+      assert.equal(code, status);
+    };
+    await createLaptopUser(client, "/run/admin");
+    await fails("weft nodes --host ssh://ci@n1", 1, /reaches a Docker Engine, not Weft/);
+    await weft(n1, "docker-socket", "cluster");
+    assert.match(await sh("weft nodes --host ssh://ci@n1"), /n2/);
+    await sh("docker context create weft --docker host=ssh://ci@n1; docker context use weft");
+    assert.match(await sh("weft why shell --wait 5m"), /^shell is healthy/);
+    assert.match(await sh("echo 1 | weft secret set key -; docker secret ls"), /\n\w+ +key/);
+    assert.match(await sh("weft backup saved; weft backup --check saved"), /saved is complete/);
+    const ui = await client.spawn(onLaptop("exec weft ui"));
+    const url = await until(() => /http:\S+(?=\n)/.exec(ui.output())?.[0], { what: "the page" });
+    assert.match(await sh(`curl -sf ${url}`), /<html/);
+    const page = await client.spawn(["curl", "-sN", `${url}stream`]);
+    await until(() => page.output().includes("shell"), { what: "the page's services" });
+    await page.end();
+    await ui.end();
+    await fails("weft doctor", 2, /on a host where Weft is installed/);
+    await fails("weft volume move data n2", 2, /Type it on a manager/);
+    await fails(
+      "DOCKER_HOST=ssh://ci@n1:23 weft why",
+      EXIT.unknown,
+      /n1:23: .*Connection refused/s,
+    );
     await weft(n1, "docker-socket", "engine");
   });
 

@@ -1,9 +1,8 @@
 /** The completion script for bash. Pure. */
 import type { NamedCommand } from "../command.ts";
 import { actionWords } from "../options/actions.ts";
-import { DAEMON_HOST_OPTION } from "../options/common-options.ts";
 import { choicesOf, namesFile, type OptionSpec } from "../options/options.ts";
-import { LIST_SERVICES, operandKind } from "./operand-names.ts";
+import { operandKind, SERVICE_NAMES_FUNCTION } from "./operand-names.ts";
 
 export function bashCompletion(commands: readonly NamedCommand[]): string {
   const names = [...commands.map(([name]) => name), "help"].join(" ");
@@ -16,6 +15,7 @@ export function bashCompletion(commands: readonly NamedCommand[]): string {
     return `    "${name} "*) words="${flags.join(" ")}" actions="${actions}" kind=${operandKind(command) ?? ""} ;;`;
   });
   return `# bash completion for weft, printed by 'weft completion bash'
+${SERVICE_NAMES_FUNCTION}
 _weft() {
   local word=\${COMP_WORDS[COMP_CWORD]} words= actions= kind= earlier
   if [ "$COMP_CWORD" = 1 ]; then
@@ -32,7 +32,7 @@ ${[...values, ...words].join("\n")}
   if [[ $word == -* || $actions ]]; then
     words="$actions $words"
   elif [[ $kind == service ]]; then
-    words=$(docker -H "\${WEFT_HOST:-${DAEMON_HOST_OPTION.default}}" ${LIST_SERVICES})
+    words=$(_weft_service_names)
   elif [[ $kind == file ]]; then
     compopt -o filenames
     mapfile -t COMPREPLY < <(compgen -f -- "$word")

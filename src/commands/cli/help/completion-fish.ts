@@ -2,9 +2,9 @@
 
 import type { NamedCommand } from "../command.ts";
 import { actionWords } from "../options/actions.ts";
-import { DAEMON_HOST_OPTION } from "../options/common-options.ts";
+import { LOCAL_HOST_OPTION } from "../options/common-options.ts";
 import { choicesOf, namesFile, type OptionSpec } from "../options/options.ts";
-import { LIST_SERVICES, operandKind } from "./operand-names.ts";
+import { HAS_DEFAULT_CONTEXT, LIST_SERVICES, operandKind } from "./operand-names.ts";
 
 export function fishCompletion(commands: readonly NamedCommand[]): string {
   const lines = commands.flatMap(([name, command]) => {
@@ -24,8 +24,10 @@ export function fishCompletion(commands: readonly NamedCommand[]): string {
   const names = commands.map(([name]) => name).join(" ");
   return `# fish completion for weft, printed by 'weft completion fish'
 function __weft_services
-  set -l hosts $WEFT_HOST ${DAEMON_HOST_OPTION.default}
-  type -q docker; and docker -H $hosts[1] ${LIST_SERVICES}
+  type -q docker; or return
+  set -l host (string match -v '' -- "$WEFT_HOST")
+  test -z "$host"; and ${HAS_DEFAULT_CONTEXT}; and set host ${LOCAL_HOST_OPTION.default}
+  docker --host=$host ${LIST_SERVICES}
 end
 complete -c weft -f -l help -d 'Show the help text'
 complete -c weft -n __fish_use_subcommand -a help -d 'Describe a command'

@@ -2,9 +2,8 @@
 
 import type { NamedCommand } from "../command.ts";
 import { actionWords } from "../options/actions.ts";
-import { DAEMON_HOST_OPTION } from "../options/common-options.ts";
 import { choicesOf, namesFile, type OptionSpec } from "../options/options.ts";
-import { LIST_SERVICES, operandKind } from "./operand-names.ts";
+import { operandKind, SERVICE_NAMES_FUNCTION } from "./operand-names.ts";
 
 export function zshCompletion(commands: readonly NamedCommand[]): string {
   const names = commands.map(([name, { summary }]) => quoted(`${name}:${summary}`));
@@ -21,8 +20,9 @@ export function zshCompletion(commands: readonly NamedCommand[]): string {
   });
   return `#compdef weft
 # zsh completion for weft, printed by 'weft completion zsh'
+${SERVICE_NAMES_FUNCTION}
 _weft_services() {
-  compadd -- $(docker -H "\${WEFT_HOST:-${DAEMON_HOST_OPTION.default}}" ${LIST_SERVICES})
+  compadd -- $(_weft_service_names)
 }
 _weft() {
   local -a commands=(

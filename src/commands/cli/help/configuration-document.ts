@@ -36,7 +36,7 @@ A flag that may be given more than once is a list or one string in the file, and
       "no-flow-offload": true
     }
 
-\`weft doctor\`, \`keeper\`, \`docker-socket\`, \`reset\`, \`backup\`, \`restore\` and \`repair\` read the same file. Commands that only ask the daemon, such as \`weft mesh\`, find it by \`--host\` or \`WEFT_HOST\`.
+\`weft doctor\`, \`keeper\`, \`docker-socket\`, \`reset\`, \`backup\`, \`restore\` and \`repair\` read the same file. Commands that only ask the daemon, such as \`weft mesh\`, [find it as \`docker\` does](platforms.md#which-cluster-the-weft-command-asks).
 Restart the daemon after a change: \`systemctl restart weft\`. Ports, tasks and connections continue.
 `;
 }

@@ -3,6 +3,9 @@ import { test } from "node:test";
 import { unknownCommand } from "./unknown-command.ts";
 
 const COMMANDS = ["doctor", "mesh", "nodes", "version", "lb"];
+// The developer's own Docker context must not count.
+process.env["DOCKER_HOST"] = "unix:///run/weft.sock";
+
 const DOCKER = ". Docker's CLI does that:\n  docker -H unix:///run/weft.sock";
 
 for (const [[name, ...words], hint] of [

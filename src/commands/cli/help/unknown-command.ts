@@ -1,8 +1,10 @@
-/** The message for a word that is no command of `weft`. Pure. */
+/** The message for a word that is no command of `weft`. */
 
 import { API_SOCKET } from "../../../base/net/engine-socket.ts";
 import { commandLine } from "../../../base/text/shell-command.ts";
 import { closest, suggestion } from "../../../base/text/typos.ts";
+import { dockerSetting } from "../connection/docker-setting.ts";
+import { isUsualSocket } from "../connection/local-commands.ts";
 
 /** Docker's commands that users try with `weft`, by the words that precede them in Docker's CLI. */
 const DOCKER_COMMANDS: Readonly<Record<string, readonly string[]>> = {
@@ -37,7 +39,10 @@ export function unknownCommand(
   return `${problem}. Docker's CLI does that:\n  ${dockerLine(`${group}${meant}`, words)}`;
 }
 
-/** The command line with which Docker's CLI asks Weft. */
+/** The command line with which Docker's CLI asks the same cluster as `weft`. */
 export function dockerLine(command: string, words: readonly string[]): string {
-  return commandLine("docker", "-H", `unix://${API_SOCKET}`, ...command.split(" "), ...words);
+  const setting = dockerSetting();
+  const isLocal = setting === undefined || isUsualSocket(setting.value);
+  const host = process.env["WEFT_HOST"] || (isLocal ? `unix://${API_SOCKET}` : undefined);
+  return commandLine("docker", ...(host ? ["-H", host] : []), ...command.split(" "), ...words);
 }

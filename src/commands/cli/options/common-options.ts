@@ -18,7 +18,8 @@ export const LOG_LEVEL_OPTION = {
   default: "info",
 } as const satisfies OptionSpec;
 
-export const DAEMON_HOST_OPTION = {
+/** For commands about this host. */
+export const LOCAL_HOST_OPTION = {
   kind: "string",
   env: "WEFT_HOST",
   value: "unix://PATH",
@@ -26,10 +27,18 @@ export const DAEMON_HOST_OPTION = {
   help: "the daemon's socket",
 } as const satisfies OptionSpec;
 
+/** Without a value, connection/find-daemon.ts chooses the daemon. */
+export const DAEMON_HOST_OPTION = {
+  kind: "string",
+  env: "WEFT_HOST",
+  value: "ADDRESS",
+  help: "unix://PATH or ssh://HOST, instead of Docker's context",
+} as const satisfies OptionSpec;
+
 /** For commands that only a manager's daemon can answer. */
 export const MANAGER_HOST_OPTION = {
   ...DAEMON_HOST_OPTION,
-  help: "the socket of a manager's daemon",
+  help: "a manager's unix://PATH or ssh://HOST, instead of Docker's context",
 } as const satisfies OptionSpec;
 
 export const TABLE_FORMATS = ["table", "json"] as const;

@@ -64,6 +64,14 @@ export function readOptions<const T extends OptionTable>(
   return Object.freeze(values) as OptionValues<T>;
 }
 
+/** Whether a flag or a variable sets the option. The config file does not count. */
+export function isSetByUser(table: OptionTable, name: string, sources: OptionSources): boolean {
+  const spec = table[name];
+  return (
+    (parseFlags(table, sources.words)[name] ?? (spec && variableOf(spec, sources))) !== undefined
+  );
+}
+
 /** Default and environment variable, as help texts and the man page name them. */
 export function variableNotes({ default: value, env }: OptionSpec): readonly string[] {
   const shown = Array.isArray(value) ? value.join(", ") : value;

@@ -115,7 +115,7 @@ async function stop({ host, detach }: Options, print: Print): Promise<RebalanceA
 }
 
 /** Prints each further result. Resolves with the moves when all are over. */
-async function follow(host: string, first: RebalanceAnswer, print: Print) {
+async function follow(host: string | undefined, first: RebalanceAnswer, print: Print) {
   let { Moves } = first;
   let answeredMs = performance.now();
   process.once("SIGINT", onInterrupt);
@@ -145,7 +145,7 @@ function onInterrupt(): void {
   process.exit(EXIT.interrupted);
 }
 
-async function ask(host: string, path: string, method: "GET" | "POST" = "GET") {
+async function ask(host: string | undefined, path: string, method: "GET" | "POST" = "GET") {
   return (await askDaemon(host, path, method, { timeoutMs: PLAN_MS_MAX })) as RebalanceAnswer;
 }
 

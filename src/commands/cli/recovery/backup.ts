@@ -1,18 +1,18 @@
 /** `weft backup` */
 
 import { createWriteStream, fstatSync, mkdtempSync, rmSync } from "node:fs";
-import type { IncomingMessage } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { recordOf } from "../../../base/data/decode.ts";
 import { fileFailure } from "../../../base/disk/files.ts";
 import { writeUserFile } from "../../../base/disk/user-files.ts";
 import { UnavailableError, WeftError } from "../../../base/errors.ts";
-import { request } from "../../../base/net/node-http.ts";
-import { noAnswer } from "../ask-daemon.ts";
+import { refusalOf } from "../ask-daemon.ts";
 import type { Command } from "../command.ts";
+import { type DaemonLink, send } from "../connection/daemon-request.ts";
+import { findDaemon } from "../connection/find-daemon.ts";
+import { MANAGER_HOST_OPTION } from "../options/common-options.ts";
 import { DAEMON_OPTIONS, readHostOptions } from "../options/daemon-options.ts";
-import { type OptionTable, splitWords } from "../options/options.ts";
+import { isSetByUser, type OptionTable, splitWords } from "../options/options.ts";
 import { UsageError } from "../usage-error.ts";
 import { OUTDATED_WARNING, summaryOf } from "./backup-summary.ts";
 
@@ -23,7 +23,7 @@ const OPTIONS = {
     help: "save what this manager has, also if it cannot reach most managers",
   },
   config: DAEMON_OPTIONS.config,
-  host: { ...DAEMON_OPTIONS.host, help: "the daemon's sockets; the first unix:// one is used" },
+  host: { ...DAEMON_OPTIONS.host, help: MANAGER_HOST_OPTION.help },
 } as const satisfies OptionTable;
 
 export const backupCommand: Command = {
@@ -31,27 +31,25 @@ export const backupCommand: Command = {
   operands: "FILE|-",
   actions: { "--check": { options: ["check"] } },
   description: [
-    "Runs on a manager, while the cluster is at work. The file has all services, networks, configs and secrets, and the cluster's CA key: keep it as safe as the manager itself. Volumes are not in it.",
+    "Asks a manager while the cluster is at work, and writes FILE on this machine. The file has all services, networks, configs and secrets, and the cluster's CA key: keep it as safe as the manager itself. Volumes are not in it.",
     "Most managers have to confirm that this one has all changes. An earlier FILE stays until the new one is complete.",
     "With - it writes to standard output, unless that is a terminal. Only the exit status tells whether that output is complete.",
     "'weft restore FILE' continues the cluster on a host.",
   ],
   options: OPTIONS,
   exitStatuses: { 0: "the backup is complete", 1: "there is no new backup, or FILE is damaged" },
-  examples: [
-    "weft backup cluster.backup",
-    "(umask 077; ssh root@n1 weft backup - > cluster.backup)",
-  ],
+  examples: ["weft backup cluster.backup", "weft backup --host ssh://root@n1 cluster.backup"],
   async run(words) {
     const { operands, flags } = splitWords(OPTIONS, words);
     const options = readHostOptions(OPTIONS, flags);
     const [file, ...more] = operands;
     if (file === undefined || more.length > 0) throw new UsageError("expected one FILE");
     if (options.check) return await check(file);
-    const socket = options.host.find((host) => host.startsWith("unix://"));
-    if (socket === undefined) throw new UsageError("--host names no unix socket");
-    const socketPath = socket.slice("unix://".length);
-    const archive = () => download(socketPath, options["allow-outdated"]);
+    const isNamed = isSetByUser(OPTIONS, "host", { words: flags, env: process.env });
+    const host = options.host.find((one) => !one.startsWith("tcp://"));
+    if (host === undefined) throw new UsageError("--host names no unix:// or ssh:// address");
+    const find = () => findDaemon(isNamed ? host : undefined, host);
+    const archive = () => download(find, options["allow-outdated"]);
     if (file === "-") return await print(archive());
     await writeUserFile(file, archive);
     process.stdout.write(`the cluster is in ${file}\n`);
@@ -98,17 +96,13 @@ async function check(file: string): Promise<number> {
   return 0;
 }
 
-async function* download(socketPath: string, allowsOutdated: boolean): AsyncIterable<Uint8Array> {
+async function* download(
+  find: () => Promise<DaemonLink>,
+  allowsOutdated: boolean,
+): AsyncIterable<Uint8Array> {
   const path = `/weft/backup?allowOutdated=${allowsOutdated}`;
-  const answer = await new Promise<IncomingMessage>((resolve, reject) => {
-    const asked = request({ socketPath, path }, resolve);
-    asked.once("error", (cause) => reject(noAnswer(socketPath, cause)));
-    asked.end();
-  });
-  if (answer.statusCode !== 200) {
-    const text = Buffer.concat(await answer.toArray()).toString();
-    throw new UnavailableError(String(recordOf(JSON.parse(text))["message"]));
-  }
+  const answer = await send(await find(), { path });
+  if (answer.statusCode !== 200) throw new UnavailableError(await refusalOf(answer));
   if (answer.headers["weft-current"] === "false") {
     process.stderr.write(`warning: ${OUTDATED_WARNING}\n`);
   }

@@ -1,7 +1,8 @@
 /** `weft reconnect` */
 import { askDaemon } from "../ask-daemon.ts";
 import type { Command } from "../command.ts";
-import { DAEMON_HOST_OPTION } from "../options/common-options.ts";
+import { stayOnThisHost } from "../connection/local-commands.ts";
+import { LOCAL_HOST_OPTION } from "../options/common-options.ts";
 import { type OptionTable, readOptions, splitWords } from "../options/options.ts";
 import { UsageError } from "../usage-error.ts";
 
@@ -9,7 +10,7 @@ import { UsageError } from "../usage-error.ts";
 const ANSWER_MS_MAX = 90_000;
 
 const OPTIONS = {
-  host: DAEMON_HOST_OPTION,
+  host: LOCAL_HOST_OPTION,
   "advertise-addr": {
     kind: "string",
     value: "ADDRESS",
@@ -40,6 +41,7 @@ export const reconnectCommand: Command = {
   async run(words) {
     const { operands, flags } = splitWords(OPTIONS, words);
     const options = readOptions(OPTIONS, { words: flags, env: process.env });
+    await stayOnThisHost(options.host);
     const [manager = "", ...more] = operands;
     if (more.length > 0) throw new UsageError("name one manager: the others are found through it");
     const json = {

@@ -2,6 +2,7 @@
 import { systemClock } from "../../../base/clock.ts";
 import { createLogger } from "../../../base/logger.ts";
 import type { Command } from "../command.ts";
+import { stayOnThisHost } from "../connection/local-commands.ts";
 import { DAEMON_OPTIONS, readHostOptions } from "../options/daemon-options.ts";
 import type { OptionTable } from "../options/options.ts";
 import { askUnlockKey } from "./unlock-key.ts";
@@ -22,6 +23,7 @@ export const repairCommand: Command = {
   exitStatuses: { 0: "the store can be used", 1: "the store cannot be repaired" },
   async run(words) {
     const options = readHostOptions(OPTIONS, words);
+    await stayOnThisHost();
     const { repairCluster } = await import("../../../daemon/recovery/repair-cluster.ts");
     const repair = await repairCluster({
       dataDir: options["data-dir"],

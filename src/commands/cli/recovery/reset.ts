@@ -1,6 +1,7 @@
 /** `weft reset` */
 import { createLogger } from "../../../base/logger.ts";
 import type { Command } from "../command.ts";
+import { stayOnThisHost } from "../connection/local-commands.ts";
 import { EXECUTABLE } from "../options/common-options.ts";
 import { DAEMON_OPTIONS, readHostOptions } from "../options/daemon-options.ts";
 import type { OptionTable } from "../options/options.ts";
@@ -29,6 +30,7 @@ export const resetCommand: Command = {
   exitStatuses: { 0: "everything was removed", 1: "something is left" },
   async run(words) {
     const options = readHostOptions(OPTIONS, words);
+    await stayOnThisHost(options.host);
     if (!options.force)
       throw new UsageError(
         "this removes the tasks, the mesh and, on the last manager, the cluster from this host; add --force to do it",

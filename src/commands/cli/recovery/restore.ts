@@ -2,6 +2,7 @@
 import { systemClock } from "../../../base/clock.ts";
 import { createLogger } from "../../../base/logger.ts";
 import type { Command } from "../command.ts";
+import { stayOnThisHost } from "../connection/local-commands.ts";
 import { DAEMON_OPTIONS, readHostOptions } from "../options/daemon-options.ts";
 import { type OptionTable, splitWords } from "../options/options.ts";
 import { UsageError } from "../usage-error.ts";
@@ -25,6 +26,7 @@ export const restoreCommand: Command = {
   async run(words) {
     const { operands, flags } = splitWords(OPTIONS, words);
     const options = readHostOptions(OPTIONS, flags);
+    await stayOnThisHost();
     const [file, ...more] = operands;
     if (file === undefined || more.length > 0) throw new UsageError("expected one FILE");
     const { restoreBackup } = await import("../../../daemon/recovery/restore.ts");

@@ -6,7 +6,7 @@ import { UsageError } from "../usage-error.ts";
 import { warnOnce } from "../warn-once.ts";
 
 export async function askKernels(
-  host: string,
+  host: string | undefined,
   path: string,
   query: URLSearchParams,
 ): Promise<unknown> {

@@ -50,7 +50,10 @@ export const floatingCommand: Command = {
   },
 };
 
-async function move(host: string, [address, node, ...rest]: readonly string[]): Promise<void> {
+async function move(
+  host: string | undefined,
+  [address, node, ...rest]: readonly string[],
+): Promise<void> {
   if (address === undefined || node === undefined || rest.length > 0) {
     throw new UsageError("expected an address and a node, as in 'move 192.168.99.50 n2'");
   }

@@ -60,7 +60,11 @@ export const meshCommand: Command = {
   },
 };
 
-async function readMesh(host: string, service: string, format: "table" | "json"): Promise<string> {
+async function readMesh(
+  host: string | undefined,
+  service: string,
+  format: "table" | "json",
+): Promise<string> {
   const query = new URLSearchParams(service === "" ? {} : { service });
   const answer = (await askKernels(host, "/weft/mesh", query)) as MeshAnswer;
   if (format === "json") return `${JSON.stringify(answer, undefined, 2)}\n`;

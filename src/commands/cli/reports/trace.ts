@@ -93,7 +93,7 @@ type Query = Readonly<Record<string, string>>;
 
 /** In `NAME:PORT`, a node's name takes precedence over a service's. A port alone is one of this node. */
 async function ask(
-  host: string,
+  host: string | undefined,
   target: string,
   packet: Query,
 ): Promise<TraceAnswer | ServiceTraceAnswer> {

@@ -78,7 +78,7 @@ function limitOf(wait: string | undefined): number | undefined {
 
 /** Prints an error itself, because the usual exit status of an error would mean that the service is broken. */
 async function examine(
-  host: string,
+  host: string | undefined,
   name: string | undefined,
   limitMs: number | undefined,
 ): Promise<Result | undefined> {

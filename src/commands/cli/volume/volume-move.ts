@@ -7,22 +7,25 @@ import { placeholderCertificate } from "../../../node/proxy/placeholder-certific
 import { type MoveInit, moveVolume } from "../../volume-move/move-volume.ts";
 import { RsyncCopier } from "../../volume-move/rsync-copier.ts";
 import { rsyncImage } from "../../volume-move/rsync-image.ts";
-import { askDaemon, socketPathOf } from "../ask-daemon.ts";
+import { askDaemon } from "../ask-daemon.ts";
+import { findManagerSocket, socketPathOf } from "../connection/find-daemon.ts";
 import { UsageError } from "../usage-error.ts";
 
 /** Without a terminal, the progress gets a line this often. */
 const PROGRESS_LINE_MS = 10_000;
 
 interface MoveOptions {
-  readonly host: string;
+  readonly host: string | undefined;
   readonly from: string | undefined;
   readonly image: string | undefined;
 }
 
 /** Resolves with the exit status. The failure of one volume does not keep the others from moving. */
 export async function runMove(operands: readonly string[], options: MoveOptions): Promise<number> {
-  const { host, from: From, image } = options;
-  const volumes = await volumesOf(operands, options);
+  const { from: From, image } = options;
+  // The image of the move is built from the programs of this host.
+  const host = await findManagerSocket(options.host);
+  const volumes = await volumesOf(operands, { ...options, host });
   if (volumes.length === 0) return 0;
   const client = new EngineClient({ socketPath: socketPathOf(host) });
   using cleanup = new DisposableStack();

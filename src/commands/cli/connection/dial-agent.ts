@@ -1,0 +1,62 @@
+/** HTTP connections that Docker's CLI makes, with the user's settings for SSH and TLS. */
+import { spawn } from "node:child_process";
+import type { Agent as HttpAgent } from "node:http";
+import type { Socket } from "node:net";
+import { Duplex } from "node:stream";
+import { Agent } from "../../../base/net/node-http.ts";
+
+/** A message has only this many of the last characters that the CLI has printed. */
+const STDERR_LENGTH_MAX = 2_000;
+
+/** The agent calls these methods of a socket. They mean nothing for pipes. */
+const SOCKET_METHODS = { setKeepAlive() {}, setTimeout() {}, ref() {}, unref() {} };
+
+/** `flags` select the daemon. Requests share connections, because each new one costs a login. */
+export function dialAgent(flags: readonly string[]): HttpAgent {
+  const agent = new Agent({ keepAlive: true });
+  agent.createConnection = () => dial(flags);
+  process.once("exit", () => agent.destroy());
+  return agent;
+}
+
+function dial(flags: readonly string[]): Duplex {
+  const child = spawn("docker", [...flags, "system", "dial-stdio"]);
+  const { stdin, stdout, stderr } = child;
+  // An idle connection must not delay the command's end.
+  child.unref();
+  for (const pipe of [stdin, stdout, stderr]) (pipe as Socket).unref();
+  const connection = new Duplex({
+    allowHalfOpen: false,
+    read: () => void stdout.resume(),
+    // A write fails if the CLI has ended. Its own message then says why.
+    write: (chunk: Buffer, _encoding, done) => void stdin.write(chunk, () => done()),
+    destroy(error, done) {
+      stdin.destroy();
+      stdout.destroy();
+      child.kill();
+      done(error);
+    },
+  });
+  let printed = "";
+  stdin.on("error", () => {});
+  stdout.on("data", (chunk: Buffer) => connection.push(chunk) || stdout.pause());
+  stderr.setEncoding("utf8").on("data", (text: string) => {
+    printed = (printed + text).slice(-STDERR_LENGTH_MAX);
+  });
+  connection.once("finish", () => connection.destroy());
+  child.once("error", (error) => connection.destroy(new Error(dockerFailure("", error))));
+  child.once("close", (status) => {
+    if (status !== 0) return void connection.destroy(new Error(dockerFailure(printed)));
+    connection.push(null);
+    // Nobody reads an idle connection, so the agent would miss its end.
+    connection.read(0);
+  });
+  return Object.assign(connection, SOCKET_METHODS);
+}
+
+/** The reason why a run of Docker's CLI has failed. */
+export function dockerFailure(stderr: string, error?: Error): string {
+  if (error !== undefined && "code" in error && error.code === "ENOENT")
+    return "the command docker is missing: install Docker's CLI, which makes the connection";
+  return stderr.trim() || (error?.message ?? "Docker's CLI has ended the connection");
+}

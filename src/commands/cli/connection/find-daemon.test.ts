@@ -1,0 +1,134 @@
+/** Docker's real CLI connects to daemons with fixed answers. test/e2e/slow/tools.test.ts has a real sshd. */
+import assert from "node:assert/strict";
+import { execFileSync, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
+import { createServer, type Server } from "node:http";
+import type { AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import { afterEach, beforeEach, describe, it, mock } from "node:test";
+import { dockerLine } from "../help/unknown-command.ts";
+import { type DaemonLink, send } from "./daemon-request.ts";
+import { findDaemon, findManagerSocket } from "./find-daemon.ts";
+import { stayOnThisHost } from "./local-commands.ts";
+
+const { env } = process;
+const { PATH } = env;
+const skip = spawnSync("docker", ["--version"]).error !== undefined && "docker is not installed";
+
+const servers: Server[] = [];
+let directory: string;
+let local: string;
+let warnings: string;
+
+/** Answers with its name. Resolves with its address. */
+async function daemon(name: string, scheme: "unix" | "tcp"): Promise<string> {
+  const server = createServer({ keepAliveTimeout: 0 }, (request, response) => {
+    if (name === "engine" && request.url?.startsWith("/weft/")) response.statusCode = 404;
+    if (request.url === "/echo") request.pipe(response);
+    else if (request.url === "/cut") response.write("half", () => response.destroy());
+    else response.end(request.url === "/port" ? `${request.socket.remotePort}` : name);
+  });
+  servers.push(server);
+  const path = join(directory, `${name}.sock`);
+  await once(
+    server.listen(scheme === "unix" ? { path } : { host: "127.0.0.1", port: 0 }),
+    "listening",
+  );
+  return scheme === "unix"
+    ? `unix://${path}`
+    : `tcp://127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+function useContext(name: string, host: string): void {
+  execFileSync("docker", ["context", "create", name, "--docker", `host=${host}`], {
+    stdio: "pipe",
+  });
+  execFileSync("docker", ["context", "use", name], { stdio: "pipe" });
+}
+
+const get = async (link: DaemonLink, path = "/") => await text(await send(link, { path }));
+const asked = async (host?: string) => await get(await findDaemon(host, local));
+
+describe("the daemon that a command asks", { skip }, () => {
+  beforeEach(async () => {
+    directory = mkdtempSync(join(tmpdir(), "context-"));
+    for (const name of Object.keys(env)) if (/^(DOCKER_|WEFT_HOST)/.test(name)) delete env[name];
+    Object.assign(env, { PATH, DOCKER_CONFIG: directory });
+    local = await daemon("local", "unix");
+    warnings = "";
+    mock.method(process.stderr, "write", (line: string) => (warnings += line));
+  });
+  afterEach(() => {
+    mock.restoreAll();
+    for (const server of servers.splice(0)) server.close().closeAllConnections();
+    rmSync(directory, { recursive: true });
+  });
+
+  it("is chosen by --host, DOCKER_HOST, DOCKER_CONTEXT and the current context, in this order", async () => {
+    useContext("named", await daemon("named", "unix"));
+    useContext("current", await daemon("current", "tcp"));
+    assert.equal(await asked(), "current");
+    assert.equal(dockerLine("secret", ["ls"]), "docker secret ls");
+    env["DOCKER_CONTEXT"] = "default";
+    assert.equal(await asked(), "local");
+    env["DOCKER_CONTEXT"] = "named";
+    assert.equal(await asked(), "named");
+    env["DOCKER_HOST"] = await daemon("variable", "tcp");
+    assert.equal(await asked(), "variable");
+    assert.equal(await asked(local), "local");
+    assert.equal(warnings, "");
+  });
+
+  it("needs Docker's CLI only for another machine", async () => {
+    env["PATH"] = directory;
+    assert.equal(await asked(), "local");
+    env["DOCKER_HOST"] = await daemon("near", "unix");
+    assert.equal(await asked(), "near");
+    env["DOCKER_HOST"] = await daemon("far", "tcp");
+    await assert.rejects(asked(), /install Docker's CLI/);
+  });
+
+  it("is the local one in place of a plain Engine, with a warning if that is remote", async () => {
+    env["DOCKER_HOST"] = await daemon("engine", "unix");
+    assert.deepEqual([await asked(), warnings], ["local", ""]);
+    env["DOCKER_HOST"] = await daemon("engine", "tcp");
+    assert.equal(await asked(), "local");
+    assert.match(warnings, /reaches a Docker Engine, not Weft/);
+  });
+
+  it("is never the local one in place of a setting that does not work", async () => {
+    env["DOCKER_CONTEXT"] = "removed";
+    await assert.rejects(asked(), /the Docker context removed: /);
+    for (const scheme of ["unix", "tcp"] as const) {
+      env["DOCKER_HOST"] = await daemon("stopped", scheme);
+      servers.pop()?.close();
+      await assert.rejects(asked(), /DOCKER_HOST=\S+: .*(ENOENT|refused)/);
+    }
+  });
+
+  it("keeps one connection, and stays the same after a broken one and another context", async () => {
+    useContext("first", await daemon("first", "tcp"));
+    const link = await findDaemon(undefined, local);
+    assert.equal(await get(link, "/port"), await get(link, "/port"));
+    const large = "0123456789".repeat(300_000);
+    assert.ok((await text(await send(link, { path: "/echo", method: "POST" }, large))) === large);
+    useContext("second", await daemon("second", "tcp"));
+    await assert.rejects(get(link, "/cut"));
+    assert.equal(await get(link), "first");
+  });
+
+  it("is not remote for a command that needs its host", async () => {
+    await stayOnThisHost(local);
+    env["DOCKER_HOST"] = local;
+    await stayOnThisHost(local);
+    assert.equal(warnings, "");
+    env["DOCKER_HOST"] = await daemon("far", "tcp");
+    await stayOnThisHost(local);
+    assert.match(warnings, /works on this host, .* ignores DOCKER_HOST=tcp:/);
+    await assert.rejects(stayOnThisHost(["ssh://n1.invalid"]), /Type it on that host/);
+    await assert.rejects(findManagerSocket(undefined), /Type it on a manager/);
+  });
+});
