@@ -335,9 +335,40 @@ describe("a port without a listener", () => {
     const served = [{ protocol: "tcp", first: 80, last: 80 }] as const;
     const { condition, advice, errorOf } = await deaf({ served });
     assert.deepEqual([condition, errorOf("t0")], ["healthy", undefined]);
-    assert.match(advice.get("nothing listens on 8080/tcp") ?? "", /stop publishing it/);
+    assert.match(advice.get("nothing listens on 8080/tcp") ?? "", /^That is normal if/);
     const instead = [{ protocol: "tcp", port: 8080, onlyAt: "127.0.0.1" }] as const;
     assert.equal((await deaf({ served, instead })).condition, "warning");
+  });
+
+  it("has no advice to change a range that a program opens on demand", async () => {
+    const { advice } = await deaf({
+      served: [{ protocol: "udp", first: 3478, last: 3478 }],
+      unserved: [{ protocol: "udp", first: 49_160, last: 49_170 }],
+      instead: [{ protocol: "tcp", port: 5766 }],
+    });
+    assert.match([...advice.values()].join(), /^That is normal if/);
+  });
+
+  it("names the target port if a host name has the published one, and guesses no other", async () => {
+    const served = [{ protocol: "tcp", first: 80, last: 80 }] as const;
+    const routed = (publishedPort: number, instead: Listening["instead"]) => {
+      const ports = [makePort({ publishedPort, targetPort: 80 })];
+      const endpoint = {
+        spec: { mode: "vip", ports },
+        ports,
+        virtualIPs: [],
+        httpPort: 8080,
+      } as const;
+      return examine(web({ endpoint }), [
+        { status: { findings: { listening: { served, unserved, instead } } } },
+      ]);
+    };
+    const found = await routed(8080, [{ protocol: "tcp", port: 9100 }]);
+    assert.equal(found.condition, "failing");
+    assert.match(found.fix, /--label-add weft.http.port=80 web/);
+    const other = await routed(81, []);
+    assert.deepEqual(other.problems, ["nothing listens on 8080/tcp; the task listens on 80/tcp"]);
+    assert.doesNotMatch(other.fix, /--label-add/);
   });
 });
 

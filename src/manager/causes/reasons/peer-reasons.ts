@@ -31,6 +31,7 @@ import {
   type Peer,
   peerOf,
   peersByName,
+  peersByTemplate,
   servicesByAddress,
   sharesNetwork,
   targetOf,
@@ -82,7 +83,7 @@ function nameReason(evidence: Evidence, attempt: Attempt): Reason | undefined {
   const name = withoutTasks(attempt.host);
   if (name.includes(".") && !peersByName(snapshot).has(name))
     return attempt.hasFailed ? domainReason(evidence, attempt) : undefined;
-  const peers = peersByName(snapshot).get(name) ?? [];
+  const peers = peersByName(snapshot).get(name) ?? peersByTemplate(snapshot, name);
   if (peers.some((peer) => peer.service.id === service.id)) return undefined;
   const reached = peers.find((peer) => sharesNetwork(evidence, peer));
   if (reached !== undefined) return serverReason(evidence, reached.service, attempt);

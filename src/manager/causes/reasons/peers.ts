@@ -4,9 +4,10 @@ import { onceForEach } from "../../../base/data/memo.ts";
 import { withoutPrefixLength } from "../../../base/net/ip-address.ts";
 import { command } from "../../../base/text/shell-command.ts";
 import { isOnHostNetwork } from "../../../shared/cluster/networks/predefined-networks.ts";
-import type { Network, Service } from "../../../shared/cluster/objects.ts";
+import type { Network, Service, Task } from "../../../shared/cluster/objects.ts";
 import { targetPortsOf } from "../../../shared/cluster/ports/target-ports.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { expandHostname } from "../../../shared/cluster/tasks/template.ts";
 import { serviceNetworks } from "../../store/queries/service-networks.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { type Advice, advice, update } from "../commands.ts";
@@ -42,6 +43,32 @@ export const peersByName = onceForEach(
     return Map.groupBy(entries, ({ name }) => name.toLowerCase());
   },
 );
+
+const servicesWithTemplatedHostname = onceForEach((snapshot: Snapshot) =>
+  snapshot
+    .list("service")
+    .filter(({ spec }) => spec.taskTemplate.containerSpec.hostname?.includes("{{")),
+);
+
+const NO_NODE = { hostname: "", platform: { architecture: "", os: "" } };
+
+/** The services whose template gives this hostname, as `etcd-{{.Task.Slot}}` gives etcd-2. That slot need not have a task. */
+export function peersByTemplate(snapshot: Snapshot, name: string): readonly Peer[] {
+  const slots = (name.match(/\d+/g) ?? []).map(Number);
+  const hasName = (task: Task) => {
+    const { nodeID = "" } = task;
+    const node = { nodeID, ...(snapshot.get("node", nodeID)?.description ?? NO_NODE) };
+    return [task, ...slots.map((slot) => ({ ...task, slot }))].some(
+      (one) => expandHostname(one, node)?.toLowerCase() === name,
+    );
+  };
+  return servicesWithTemplatedHostname(snapshot)
+    .filter(({ id }) => {
+      const byNode = new Map(snapshot.tasksOfService(id).map((task) => [task.nodeID, task]));
+      return [...byNode.values()].some(hasName);
+    })
+    .map((service) => peerOf(snapshot, service));
+}
 
 /** By each virtual IP and each address of a wanted task. */
 export const servicesByAddress = onceForEach((snapshot: Snapshot) => {

@@ -111,6 +111,15 @@ it("a name with a domain has its reason", async () => {
     );
 });
 
+it("a host name from a template is no typo, also for a replica that does not run", async () => {
+  const env = ["A_HOST=web1", "B_HOST=web2"];
+  const hostname = "web{{.Task.Slot}}";
+  assert.match((await diagnosisOf({ env })).remarks.join(), /resembles web/);
+  assert.deepEqual((await diagnosisOf({ env, hostname })).remarks, []);
+  assert.equal(await causesOf({ env, hostname, findings: { unresolved: ["web2"] } }), "");
+  assert.match(await causesOf({ hostname, log: "bad address 'dbb'" }), /the nearest is db/);
+});
+
 it("a missing variable is one problem, and a stack's file needs its fix too", async () => {
   const log = "DB_PASSWORD is not set";
   const { causes, remarks } = await diagnosisOf({ log }, { "com.docker.stack.namespace": "shop" });

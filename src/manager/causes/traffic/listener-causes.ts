@@ -1,6 +1,7 @@
 /** Published ports that lead to a port on which the task's program does not listen. */
 
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
+import type { RouteTarget } from "../../../shared/cluster/objects/service.ts";
 import type {
   Listener,
   Listening,
@@ -17,6 +18,8 @@ import { someOf } from "../words.ts";
 import { portKey } from "./port-causes.ts";
 
 const LOOPBACK = /^(?:127\.|::1$)/;
+const ON_DEMAND =
+  "That is normal if the program opens ports on demand, as FTP and TURN do. Otherwise, make it listen there.";
 
 /** Needs only the tasks, so a node can ask without a manager. */
 export function listenerCauses(all: readonly Task[]): readonly Cause[] {
@@ -28,12 +31,16 @@ export function listenerCauses(all: readonly Task[]): readonly Cause[] {
       const ports = (task.endpoint?.ports ?? []).filter(({ protocol, targetPort }) =>
         listening.unserved.some((range) => includes(range, protocol, targetPort)),
       );
+      const isSpare = tasks.every(hasOnlySparePorts);
       return cause({
         kind: "no-listener",
-        severity: listening.served.length === 0 ? "failing" : "warning",
-        ...(tasks.every(hasOnlySparePorts) ? { harm: "none" } : {}),
+        severity:
+          listening.served.length === 0 || servesNoRoute(task, listening) ? "failing" : "warning",
+        ...(isSpare ? { harm: "none" } : {}),
         problem,
-        ...(routeFixOf(listening, task) ?? fixOf(listening, ports, task.serviceAnnotations.name)),
+        ...(isSpare && mayOpenOnDemand(listening)
+          ? { fix: ON_DEMAND }
+          : (routeFixOf(listening, task) ?? fixOf(listening, ports, task.serviceAnnotations.name))),
         ports: ports.filter(({ publishedPort }) => publishedPort !== undefined).map(portKey),
         ...concerning(tasks),
       });
@@ -48,10 +55,27 @@ export function listenerCauses(all: readonly Task[]): readonly Cause[] {
 function hasOnlySparePorts(task: Task): boolean {
   const listening = listeningOf(task);
   if (listening === undefined || listening.served.length === 0) return false;
-  const isRouted = targetsIn(task.endpoint).some(({ port }) =>
-    listening.unserved.some((range) => includes(range, "tcp", port)),
-  );
+  const isRouted = unservedRoutes(task, listening).length > 0;
   return task.status.state === "running" && !isRouted && hiddenListeners(listening).length === 0;
+}
+
+/** A single idle port beside an unpublished listener is more likely a wrong target port. */
+function mayOpenOnDemand(listening: Listening): boolean {
+  return (
+    reachable(listening).length === 0 || listening.unserved.some(({ first, last }) => first < last)
+  );
+}
+
+function unservedRoutes({ endpoint }: Task, { unserved }: Listening): readonly RouteTarget[] {
+  return targetsIn(endpoint).filter(({ port }) =>
+    unserved.some((range) => includes(range, "tcp", port)),
+  );
+}
+
+/** Whether the service has host names, and every request for them fails. */
+function servesNoRoute(task: Task, listening: Listening): boolean {
+  const { length } = unservedRoutes(task, listening);
+  return length > 0 && length === targetsIn(task.endpoint).length;
 }
 
 /** Some tools publish each port for both TCP and UDP. */
@@ -93,28 +117,35 @@ export function listenerProblem(task: Task, listening = listeningOf(task)): stri
     return `the task listens only on ${someOf(where)} for ${someOf(hidden.map(listenerText))}`;
   }
   const missing = `nothing listens on ${someOf(listening.unserved.map(rangeText))}`;
-  const others = reachable(listening).map(listenerText);
+  // A route may use the target of a published port too.
+  const served = unservedRoutes(task, listening).length > 0 ? listening.served : [];
+  const others = [...served.map(rangeText), ...reachable(listening).map(listenerText)];
   return others.length === 0 ? missing : `${missing}; the task listens on ${someOf(others)}`;
 }
 
 /** Undefined unless the label of the service's route names the wrong port. */
-function routeFixOf(
-  listening: Listening,
-  { endpoint, serviceAnnotations }: Task,
-): Advice | undefined {
-  const unserved = targetsIn(endpoint).find(
-    ({ port }) =>
-      endpoint?.ports.every(({ targetPort }) => targetPort !== port) &&
-      listening.unserved.some((range) => includes(range, "tcp", port)),
+function routeFixOf(listening: Listening, task: Task): Advice | undefined {
+  const ports = task.endpoint?.ports ?? [];
+  const unserved = unservedRoutes(task, listening).find(({ port }) =>
+    ports.every(({ targetPort }) => targetPort !== port),
   );
   if (unserved === undefined || hiddenListeners(listening).length > 0) return undefined;
   const key = keyIn(unserved, LABELS.httpPort);
   const general = `Name the port on which the program listens in the label ${key}.`;
-  const [only, ...more] = reachable(listening).filter(({ protocol }) => protocol === "tcp");
+  // Users often write the published port in place of its target.
+  const published = ports.find(
+    ({ protocol, publishedPort, targetPort }) =>
+      protocol === "tcp" &&
+      publishedPort === unserved.port &&
+      listening.served.some((range) => includes(range, protocol, targetPort)),
+  );
+  const [only, ...more] = published
+    ? [published.targetPort]
+    : reachable(listening).flatMap(({ protocol, port }) => (protocol === "tcp" ? port : []));
   if (only === undefined)
     return { fix: `${general} If the program only starts slowly, give it a health check.` };
   if (more.length > 0) return { fix: general };
-  return advice`${general} Run ${update(serviceAnnotations, "--label-add", `${key}=${only.port}`)}.`;
+  return advice`${general} Run ${update(task.serviceAnnotations, "--label-add", `${key}=${only}`)}.`;
 }
 
 function fixOf(listening: Listening, ports: readonly PortConfig[], name: string): Advice {
