@@ -25,6 +25,16 @@ async function post(path: string, body: unknown): Promise<[number, unknown]> {
 const lastBody = () => JSON.parse(api.engine.seen.at(-1)?.body ?? "null") as unknown;
 
 describe("a container of a user's own", () => {
+  it("is refused with a service's label, which would not restrict its port", async () => {
+    api.engine.answers.set("POST /containers/create", [201, '{"Id":"c1"}']);
+    const create = (Labels: unknown) => post("/containers/create", { Image: "bb:1", Labels });
+    const [status, answer] = await create({ "weft.publish.allow": "10.8.0.0/24" });
+    assert.equal(status, 400);
+    assert.match(JSON.stringify(answer), /weft.publish.allow has no effect on containers/);
+    for (const labels of [null, { "weft-team": "shop" }, { "weft.publish.allow": "" }])
+      assert.equal((await create(labels))[0], 201);
+  });
+
   it("is created in the placeholder with the managers' address, and without aliases", async () => {
     api.engine.answers.set("POST /v1.41/containers/create?name=mine", [201, '{"Id":"c1"}']);
     const [status, answer] = await post("/v1.41/containers/create?name=mine", {

@@ -19,6 +19,10 @@ import {
 import { canonicalAddress, isOfIPv6 } from "../../../base/net/ip-address.ts";
 import { systemRandom } from "../../../base/random.ts";
 import { isName } from "../../../manager/store/queries/finders.ts";
+import {
+  refuseNewProblems,
+  serviceLabelsOnContainer,
+} from "../../../shared/cluster/labels/label-problems.ts";
 import { interfaceNameWarnings } from "../../../shared/cluster/networks/endpoint-options.ts";
 import {
   type CreateRequest,
@@ -50,7 +54,9 @@ const RELEASE_MS_MAX = 30_000;
 /** Replaces each of the cluster's networks in the request by its placeholder, with an address. */
 export async function postContainer(call: ApiCall): Promise<Answer> {
   const body = await bodyOf(call);
-  const given = decodeCreateRequest(jsonOf({ body }));
+  const json = jsonOf({ body });
+  refuseNewProblems(serviceLabelsOnContainer(recordOf(recordOf(json)["Labels"])));
+  const given = decodeCreateRequest(json);
   const networks = await clusterNetworksOf(call, given);
   if (networks.length === 0) return await passOn(call, { body });
   const url = new URL(call.url, "http://weft");

@@ -35,6 +35,15 @@ export function containerLabelProblems(
   });
 }
 
+/** The labels of services on a container that is no task. */
+export function serviceLabelsOnContainer(
+  labels: Readonly<Record<string, unknown>>,
+): readonly string[] {
+  return Object.entries(labels)
+    .filter(([, text]) => typeof text === "string" && plainOf(text) !== "")
+    .flatMap(([key]) => misplacedServiceLabel("containers", key) ?? []);
+}
+
 /** Networks and nodes have no labels for Weft. */
 export function misplacedLabels(place: "networks" | "nodes", labels: Labels): readonly string[] {
   return Object.keys(labels).flatMap(
