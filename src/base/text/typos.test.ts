@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { closest } from "./typos.ts";
+import { closest, closestAction } from "./typos.ts";
 
 const CHOICES = ["doctor", "docker-socket", "mesh", "trace", "reset", "restore", "data-dir", "ui"];
 
@@ -23,3 +23,13 @@ for (const [typed, meant] of [
     assert.equal(closest(typed, CHOICES), meant);
   });
 }
+
+test("no action is suggested for a word with another meaning", () => {
+  const actions = "restore reset import unlock move on off set no-logs demo".split(" ");
+  for (const word of "restart revert export lock remove no get logs demote".split(" "))
+    assert.equal(closestAction(word, actions), undefined, word);
+  assert.deepEqual(
+    ["of", "retsore", "imp"].map((word) => closestAction(word, actions)),
+    ["off", "restore", "import"],
+  );
+});

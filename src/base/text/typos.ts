@@ -34,6 +34,21 @@ export function closest(word: string, choices: readonly string[]): string | unde
   return typed.length >= 3 && more.length === 0 ? only : undefined;
 }
 
+/**
+ * As `closest`, for a word that does something. Another first letter or a second typo often gives another meaning: `lock`
+ * and `unlock`, `restart` and `restore`.
+ */
+export function closestAction(word: string, choices: readonly string[]): string | undefined {
+  const typed = lettersOf(word);
+  const typos = typed.length < 3 ? 0 : 1;
+  const isNear = (letters: string) =>
+    letters.startsWith(typed) || (letters[0] === typed[0] && isWithinTypos(typos, typed, letters));
+  return closest(
+    word,
+    choices.filter((choice) => isNear(lettersOf(choice))),
+  );
+}
+
 /** The end of a message about a wrong word, as ". Did you mean 'doctor'?". Empty if no choice is close. */
 export function suggestion(word: string, choices: readonly string[]): string {
   const meant = closest(word, choices);

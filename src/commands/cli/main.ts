@@ -8,7 +8,7 @@ import { messageOf } from "../../base/errors.ts";
 import { installation } from "../../base/installation.ts";
 import { withoutRpcWords } from "../../base/text/rpc-words.ts";
 import { commandLine } from "../../base/text/shell-command.ts";
-import { closest } from "../../base/text/typos.ts";
+import { closestAction } from "../../base/text/typos.ts";
 import type { Command } from "./command.ts";
 import { COMMANDS, loadCommands } from "./commands.ts";
 import { commandHelp, overviewHelp } from "./help/help.ts";
@@ -87,7 +87,7 @@ function refuseMistypedOperand(name: string, command: Command, words: readonly s
   // Later options may belong to a command of Docker's, as in 'weft secret ls -q'.
   const [word = ""] = words[0]?.startsWith("-") ? splitWords(options, words).operands : words;
   if (Object.values(actions).some(({ aliases }) => aliases?.includes(word))) return;
-  const meant = closest(word, choices) ?? word;
+  const meant = closestAction(word, choices) ?? word;
   if (meant === word) return;
   throw new UsageError(
     `unknown argument '${word}'. Did you mean '${commandLine("weft", name, meant)}'?`,

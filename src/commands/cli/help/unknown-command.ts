@@ -2,7 +2,7 @@
 
 import { API_SOCKET } from "../../../base/net/engine-socket.ts";
 import { commandLine } from "../../../base/text/shell-command.ts";
-import { closest, suggestion } from "../../../base/text/typos.ts";
+import { closestAction, suggestion } from "../../../base/text/typos.ts";
 import { dockerSetting } from "../connection/docker-setting.ts";
 import { isUsualSocket } from "../connection/local-commands.ts";
 
@@ -29,13 +29,15 @@ export function unknownCommand(
   const ofDocker = Object.values(DOCKER_COMMANDS)
     .flat()
     .filter((command) => command === name || command.length > 4);
-  const meant = name.toLowerCase() === "-v" ? "version" : closest(name, [...own, ...ofDocker]);
+  const meant =
+    name.toLowerCase() === "-v" ? "version" : closestAction(name, [...own, ...ofDocker]);
   if (name.startsWith("-") && !own.includes(meant ?? "")) {
     return `${problem}. Options follow the command, as in 'weft mesh --format json'`;
   }
   const [group] =
     Object.entries(DOCKER_COMMANDS).find(([, all]) => all.includes(meant ?? "")) ?? [];
-  if (meant === undefined || group === undefined) return problem + suggestion(meant ?? name, own);
+  if (meant === undefined) return problem;
+  if (group === undefined) return problem + suggestion(meant, own);
   return `${problem}. Docker's CLI does that:\n  ${dockerLine(`${group}${meant}`, words)}`;
 }
 

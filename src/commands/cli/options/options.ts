@@ -7,7 +7,7 @@ import { parseArgs } from "node:util";
 import { defined } from "../../../base/data/defined.ts";
 import { readUserJson } from "../../../base/disk/user-files.ts";
 import { messageOf } from "../../../base/errors.ts";
-import { closest, lettersOf, suggestion } from "../../../base/text/typos.ts";
+import { closestAction, lettersOf, suggestion } from "../../../base/text/typos.ts";
 import { UsageError } from "../usage-error.ts";
 
 export interface OptionSpec {
@@ -131,7 +131,7 @@ function meantFlag(table: OptionTable, typed: string): string | undefined {
   const [owner] = Object.entries(table).find(([, spec]) => choicesOf(spec).includes(letters)) ?? [];
   if (owner !== undefined) return `${owner} ${letters}`;
   if (letters.length === 1) return names.find((name) => name.startsWith(letters));
-  return closest(typed, [...names, "help"]);
+  return closestAction(typed, [...names, "help"]);
 }
 
 function parseArgsOptions(table: OptionTable) {

@@ -49,3 +49,10 @@ describe("a label's key", () => {
     );
   });
 });
+
+it("no label is suggested for a key with another meaning", () => {
+  for (const key of "http.cors http.cert http.ws scale.mem volumes.backup schedule.tz".split(" "))
+    assert.equal(meantLabel(`weft.${key}`), undefined, key);
+  for (const key of ["weft.http.hots", "weft.http.hostname", "WEFT_HTTP_HOST"])
+    assert.equal(meantLabel(key), "weft.http.host", key);
+});

@@ -10,6 +10,8 @@ const KEY_LENGTH_MAX = 100;
 const DISTINCT_LENGTH = 11;
 /** The same for the last part of a container's label: `pid` and `id`. */
 const DISTINCT_OPTION_LENGTH = 7;
+/** Two typos turn such a part into a word with another meaning: `port` into `cors`, `min` into `mem`. */
+const SHORT_LAST_PART = /\.[a-z]{1,4}$/;
 
 interface Spelling {
   readonly label: Label;
@@ -25,8 +27,9 @@ export function meantLabel(key: string): string | undefined {
   const routed = [key, key.trim().toLowerCase()].find(routeLabelAt);
   if (routed !== undefined) return routed;
   const [word = "", port = ""] = typedOf(key).split(/(\d+)/);
-  const near = OF_SERVICES.filter((spelling) => isSpellingOf(spelling, word));
-  // `weft.http.host` is two typos away from `weft.http.port`.
+  const near = OF_SERVICES.filter(
+    (spelling) => isSpellingOf(spelling, word) && !isBelow(spelling.label, key),
+  );
   const within = (typos: number) => near.find(({ letters }) => isWithinTypos(typos, word, letters));
   const found = (within(0) ?? within(1) ?? near[0])?.label;
   return found?.perPort && Number(port) > 0 ? `${found.name}.${Number(port)}` : found?.name;
@@ -52,9 +55,15 @@ function isSpellingOf({ label, letters }: Spelling, word: string): boolean {
   }
   // A longer word than `weft.schedule` stands for one of the labels below it.
   const isExtended = word.startsWith(letters) && label !== LABELS.schedule;
-  if (word.startsWith(BRAND)) return isExtended || isWithinTypos(2, word, letters);
+  const typos = SHORT_LAST_PART.test(label.name) ? 1 : 2;
+  if (word.startsWith(BRAND)) return isExtended || isWithinTypos(typos, word, letters);
   // Two typos would include other programs' labels, such as `web.publish.address`.
   return isWithinTypos(1, word, letters);
+}
+
+/** `weft.volumes.backup` asks for something else than `weft.volumes`. */
+function isBelow({ name, perPort }: Label, key: string): boolean {
+  return !perPort && key.startsWith(name) && /^\.[a-z]/.test(key.slice(name.length));
 }
 
 function sorted(word: string): string {
