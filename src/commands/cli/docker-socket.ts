@@ -28,7 +28,7 @@ export const dockerSocketCommand: Command = {
     const [first, ...rest] = words;
     const api = first === "cluster" || first === "engine" ? first : undefined;
     const options = readHostOptions(OPTIONS, api === undefined ? words : rest);
-    await stayOnThisHost(options.host);
+    stayOnThisHost(options.host);
     const path = options["docker-host"].replace(/^unix:\/\//, "");
     const { DockerSocket } = await import("../../daemon/host/docker-socket.ts");
     const socket = new DockerSocket({ path });

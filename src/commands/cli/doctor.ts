@@ -33,7 +33,7 @@ export const doctorCommand: Command = {
   examples: ["weft doctor", "weft doctor --format json | jq '.[] | select(.level != \"ok\")'"],
   async run(words) {
     const options = readHostOptions(OPTIONS, words);
-    await stayOnThisHost(options.host);
+    stayOnThisHost(options.host);
     const format = choiceOf("format", TABLE_FORMATS, options.format);
     const [{ probeHost }, { findingsOf }] = await Promise.all([
       import("../doctor/probe.ts"),

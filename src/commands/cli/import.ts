@@ -116,7 +116,7 @@ export const importCommand: Command = {
       if (options.token === undefined)
         throw new UsageError("host needs the --token of Weft's cluster");
       const { host = LOCAL_HOST } = options;
-      await stayOnThisHost(host);
+      stayOnThisHost(host);
       const token = options.token.trim();
       const backupFile = join(options["data-dir"], "old-swarm.tar");
       const check = async (manager: string) => {

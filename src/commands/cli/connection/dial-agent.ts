@@ -28,7 +28,7 @@ function dial(flags: readonly string[]): Duplex {
   const connection = new Duplex({
     allowHalfOpen: false,
     read: () => void stdout.resume(),
-    // A write fails if the CLI has ended. Its own message then says why.
+    // A write fails if the CLI has ended. Its own message has the cause.
     write: (chunk: Buffer, _encoding, done) => void stdin.write(chunk, () => done()),
     destroy(error, done) {
       stdin.destroy();
@@ -48,14 +48,14 @@ function dial(flags: readonly string[]): Duplex {
   child.once("close", (status) => {
     if (status !== 0) return void connection.destroy(new Error(dockerFailure(printed)));
     connection.push(null);
-    // Nobody reads an idle connection, so the agent would miss its end.
+    // An idle connection has no reader, so the agent would miss its end.
     connection.read(0);
   });
   return Object.assign(connection, SOCKET_METHODS);
 }
 
 /** The reason why a run of Docker's CLI has failed. */
-export function dockerFailure(stderr: string, error?: Error): string {
+function dockerFailure(stderr: string, error?: Error): string {
   if (error !== undefined && "code" in error && error.code === "ENOENT")
     return "the command docker is missing: install Docker's CLI, which makes the connection";
   return stderr.trim() || (error?.message ?? "Docker's CLI has ended the connection");

@@ -1,6 +1,6 @@
 /** Docker's real CLI connects to daemons with fixed answers. test/e2e/slow/tools.test.ts has a real sshd. */
 import assert from "node:assert/strict";
-import { execFileSync, spawnSync } from "node:child_process";
+import { execFile, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { createServer, type Server } from "node:http";
@@ -9,6 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { afterEach, beforeEach, describe, it, mock } from "node:test";
+import { promisify } from "node:util";
 import { dockerLine } from "../help/unknown-command.ts";
 import { type DaemonLink, send } from "./daemon-request.ts";
 import { findDaemon, findManagerSocket } from "./find-daemon.ts";
@@ -42,11 +43,12 @@ async function daemon(name: string, scheme: "unix" | "tcp"): Promise<string> {
     : `tcp://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-function useContext(name: string, host: string): void {
-  execFileSync("docker", ["context", "create", name, "--docker", `host=${host}`], {
-    stdio: "pipe",
-  });
-  execFileSync("docker", ["context", "use", name], { stdio: "pipe" });
+async function useContext(name: string, host: string): Promise<void> {
+  // CLI 20.10 pings a daemon before every command.
+  const context = (...words: string[]) =>
+    promisify(execFile)("docker", ["-H", local, "context", ...words]);
+  await context("create", name, "--docker", `host=${host}`);
+  await context("use", name);
 }
 
 const get = async (link: DaemonLink, path = "/") => await text(await send(link, { path }));
@@ -68,8 +70,8 @@ describe("the daemon that a command asks", { skip }, () => {
   });
 
   it("is chosen by --host, DOCKER_HOST, DOCKER_CONTEXT and the current context, in this order", async () => {
-    useContext("named", await daemon("named", "unix"));
-    useContext("current", await daemon("current", "tcp"));
+    await useContext("named", await daemon("named", "unix"));
+    await useContext("current", await daemon("current", "tcp"));
     assert.equal(await asked(), "current");
     assert.equal(dockerLine("secret", ["ls"]), "docker secret ls");
     env["DOCKER_CONTEXT"] = "default";
@@ -110,25 +112,25 @@ describe("the daemon that a command asks", { skip }, () => {
   });
 
   it("keeps one connection, and stays the same after a broken one and another context", async () => {
-    useContext("first", await daemon("first", "tcp"));
+    await useContext("first", await daemon("first", "tcp"));
     const link = await findDaemon(undefined, local);
     assert.equal(await get(link, "/port"), await get(link, "/port"));
     const large = "0123456789".repeat(300_000);
     assert.ok((await text(await send(link, { path: "/echo", method: "POST" }, large))) === large);
-    useContext("second", await daemon("second", "tcp"));
+    await useContext("second", await daemon("second", "tcp"));
     await assert.rejects(get(link, "/cut"));
     assert.equal(await get(link), "first");
   });
 
   it("is not remote for a command that needs its host", async () => {
-    await stayOnThisHost(local);
+    stayOnThisHost(local);
     env["DOCKER_HOST"] = local;
-    await stayOnThisHost(local);
+    stayOnThisHost(local);
     assert.equal(warnings, "");
     env["DOCKER_HOST"] = await daemon("far", "tcp");
-    await stayOnThisHost(local);
+    stayOnThisHost(local);
     assert.match(warnings, /works on this host, .* ignores DOCKER_HOST=tcp:/);
-    await assert.rejects(stayOnThisHost(["ssh://n1.invalid"]), /Type it on that host/);
+    assert.throws(() => stayOnThisHost(["ssh://n1.invalid"]), /Type it on that host/);
     await assert.rejects(findManagerSocket(undefined), /Type it on a manager/);
   });
 });

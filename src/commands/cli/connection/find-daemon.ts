@@ -28,10 +28,10 @@ export async function findDaemon(
   const setting = dockerSetting();
   if (setting === undefined) return bySocket(local);
   const { flag, value, name } = setting;
-  const address = await addressOf(setting);
+  const address = addressOf(setting);
   if (address === local) return bySocket(local);
   // With the flag, a later `docker context use` does not redirect a running command.
-  const link: DaemonLink = address.startsWith("unix:///")
+  const link: DaemonLink = address?.startsWith("unix:///")
     ? { ...bySocket(address), name }
     : { kind: "dialed", name, agent: dialAgent([`${flag}=${value}`]) };
   if (!(await isPlainEngine(link))) return link;

@@ -16,9 +16,9 @@ export function isUsualSocket(address: string): boolean {
  * Refuses another host in `named`, the value of --host. Docker's setting only causes a warning, because package scripts
  * run these commands too. Makes no connection, so a command for an outage does not wait for one.
  */
-export async function stayOnThisHost(
+export function stayOnThisHost(
   named: string | readonly string[] = process.env["WEFT_HOST"] ?? [],
-): Promise<void> {
+): void {
   requireKernelAccess();
   const hosts = [named].flat();
   const remote = hosts.find((host) => host.startsWith("ssh://"));
@@ -26,7 +26,7 @@ export async function stayOnThisHost(
     throw new UsageError(`this command does not work through ${remote}. Type it on that host`);
   const setting = dockerSetting();
   if (setting === undefined) return;
-  const address = await addressOf(setting).catch(() => "");
+  const address = addressOf(setting) ?? "";
   if (isUsualSocket(address) || hosts.includes(address)) return;
   warnOnce(
     `this command works on this host, ${hostname()}, and ignores ${setting.name}. For another host, type it there`,

@@ -3,7 +3,7 @@
 import { API_SOCKET } from "../../../base/net/engine-socket.ts";
 import { commandLine } from "../../../base/text/shell-command.ts";
 import { closestAction, suggestion } from "../../../base/text/typos.ts";
-import { dockerSetting } from "../connection/docker-setting.ts";
+import { addressOf, dockerSetting } from "../connection/docker-setting.ts";
 import { isUsualSocket } from "../connection/local-commands.ts";
 
 /** Docker's commands that users try with `weft`, by the words that precede them in Docker's CLI. */
@@ -44,7 +44,7 @@ export function unknownCommand(
 /** The command line with which Docker's CLI asks the same cluster as `weft`. */
 export function dockerLine(command: string, words: readonly string[]): string {
   const setting = dockerSetting();
-  const isLocal = setting === undefined || isUsualSocket(setting.value);
+  const isLocal = setting === undefined || isUsualSocket(addressOf(setting) ?? "");
   const host = process.env["WEFT_HOST"] || (isLocal ? `unix://${API_SOCKET}` : undefined);
   return commandLine("docker", ...(host ? ["-H", host] : []), ...command.split(" "), ...words);
 }

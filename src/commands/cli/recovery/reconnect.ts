@@ -41,7 +41,7 @@ export const reconnectCommand: Command = {
   async run(words) {
     const { operands, flags } = splitWords(OPTIONS, words);
     const options = readOptions(OPTIONS, { words: flags, env: process.env });
-    await stayOnThisHost(options.host);
+    stayOnThisHost(options.host);
     const [manager = "", ...more] = operands;
     if (more.length > 0) throw new UsageError("name one manager: the others are found through it");
     const json = {

@@ -23,7 +23,7 @@ export const repairCommand: Command = {
   exitStatuses: { 0: "the store can be used", 1: "the store cannot be repaired" },
   async run(words) {
     const options = readHostOptions(OPTIONS, words);
-    await stayOnThisHost();
+    stayOnThisHost();
     const { repairCluster } = await import("../../../daemon/recovery/repair-cluster.ts");
     const repair = await repairCluster({
       dataDir: options["data-dir"],

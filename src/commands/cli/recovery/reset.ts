@@ -30,7 +30,7 @@ export const resetCommand: Command = {
   exitStatuses: { 0: "everything was removed", 1: "something is left" },
   async run(words) {
     const options = readHostOptions(OPTIONS, words);
-    await stayOnThisHost(options.host);
+    stayOnThisHost(options.host);
     if (!options.force)
       throw new UsageError(
         "this removes the tasks, the mesh and, on the last manager, the cluster from this host; add --force to do it",

@@ -26,7 +26,7 @@ export const restoreCommand: Command = {
   async run(words) {
     const { operands, flags } = splitWords(OPTIONS, words);
     const options = readHostOptions(OPTIONS, flags);
-    await stayOnThisHost();
+    stayOnThisHost();
     const [file, ...more] = operands;
     if (file === undefined || more.length > 0) throw new UsageError("expected one FILE");
     const { restoreBackup } = await import("../../../daemon/recovery/restore.ts");
