@@ -209,7 +209,7 @@ describe("Swarm's tools", { skip: skip ?? false }, () => {
     await fails(
       "DOCKER_HOST=ssh://ci@n1:23 weft why",
       EXIT.unknown,
-      /n1:23: .*Connection refused/s,
+      /n1:23: .+Check that 'docker \S+n1:23"? version' works/s,
     );
     await weft(n1, "docker-socket", "engine");
   });

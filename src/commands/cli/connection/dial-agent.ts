@@ -4,6 +4,7 @@ import type { Agent as HttpAgent } from "node:http";
 import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
 import { Agent } from "../../../base/net/node-http.ts";
+import { command } from "../../../base/text/shell-command.ts";
 
 /** A message has only this many of the last characters that the CLI has printed. */
 const STDERR_LENGTH_MAX = 2_000;
@@ -44,9 +45,9 @@ function dial(flags: readonly string[]): Duplex {
     printed = (printed + text).slice(-STDERR_LENGTH_MAX);
   });
   connection.once("finish", () => connection.destroy());
-  child.once("error", (error) => connection.destroy(new Error(dockerFailure("", error))));
+  child.once("error", (error) => connection.destroy(startFailure(error)));
   child.once("close", (status) => {
-    if (status !== 0) return void connection.destroy(new Error(dockerFailure(printed)));
+    if (status !== 0) return void connection.destroy(dialFailure(flags, printed));
     connection.push(null);
     // An idle connection has no reader, so the agent would miss its end.
     connection.read(0);
@@ -54,9 +55,16 @@ function dial(flags: readonly string[]): Duplex {
   return Object.assign(connection, SOCKET_METHODS);
 }
 
-/** The reason why a run of Docker's CLI has failed. */
-function dockerFailure(stderr: string, error?: Error): string {
-  if (error !== undefined && "code" in error && error.code === "ENOENT")
-    return "the command docker is missing: install Docker's CLI, which makes the connection";
-  return stderr.trim() || (error?.message ?? "Docker's CLI has ended the connection");
+function startFailure(error: NodeJS.ErrnoException): Error {
+  if (error.code !== "ENOENT") return new Error(`docker does not start: ${error.message}`);
+  return new Error(
+    "the command docker is missing: install Docker's CLI, which makes the connection",
+  );
+}
+
+/** If ssh ends before the first write, the CLI reports only a broken pipe. */
+function dialFailure(flags: readonly string[], stderr: string): Error {
+  const reason = stderr.trim() || "Docker's CLI has ended the connection";
+  return new Error(`${reason}
+Check that ${command("docker", ...flags, "version")} works`);
 }
