@@ -21,6 +21,8 @@ export interface Lookup {
   readonly hasFailed: boolean;
   /** The image of that name in this node's Engine. */
   readonly found: FoundImage | undefined;
+  /** Whether that image has come from a registry. */
+  readonly isPulled: boolean;
 }
 
 export class ImageLookups {

@@ -145,6 +145,17 @@ for (const hasTag of [true, false]) {
   });
 }
 
+test("a service that pulls its tag gets a local build after a refusal, and not an earlier pull", async () => {
+  await write();
+  api.engine.answers.set("GET /distribution/app:1/json", [429, "{}"]);
+  build("1", undefined, [`app@${idOf("9")}`]);
+  await write({ isNamed: true, ForceUpdate: 1 });
+  assert.equal(pin(), undefined);
+  build("2");
+  await write({ isNamed: true, ForceUpdate: 2 });
+  assert.equal(pin(), idOf("2"));
+});
+
 test("an update by CLI 29 keeps the digest if the registry refuses the service's login", async () => {
   const path = "/distribution/app%3A1/json";
   const update = async (status: number, login = {}) => {

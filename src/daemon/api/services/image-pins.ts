@@ -68,6 +68,7 @@ async function imageFor(call: ApiCall): Promise<FoundImage | typeof STORED_DIGES
       (clientOf(call).omitsLookup && (await isLookupRefused(call, name, stored)));
     return hasFailed ? STORED_DIGEST : undefined;
   }
+  if (lookup?.isPulled && stored !== undefined && pullsTag(stored.spec, spec)) return undefined;
   if (lookup !== undefined) return lookup.found;
   const kind = pinWithoutLookup(call, stored?.spec, spec);
   if (kind === undefined) return undefined;
@@ -136,6 +137,11 @@ function pinWithoutLookup(
 function losesDigest(stored: ServiceSpec, spec: ServiceSpec): boolean {
   const [name = "", digest] = stored.taskTemplate.containerSpec.image.split("@");
   return digest !== undefined && isSameImage(name, spec.taskTemplate.containerSpec.image);
+}
+
+/** Whether the nodes have pulled this tag for the service, and so may run a newer version than this manager has. */
+function pullsTag(stored: ServiceSpec, spec: ServiceSpec): boolean {
+  return stored.taskTemplate.pinnedImage === undefined && haveSameImage(stored, spec);
 }
 
 /** After a failed lookup, the spec keeps what the last successful one has found: the digest and its platforms. */

@@ -2,6 +2,9 @@
  * `/distribution/IMAGE/json`: the registry's description of an image. Docker's CLI reads the digest here before it
  * creates a service, and continues without one after an error.
  */
+import { decodeImage } from "../../../shared/docker/engine-objects.ts";
+import { isFromRegistry } from "../../../shared/protocol/image-identity.ts";
+import { jsonOf } from "../engine/engine-proxy.ts";
 import { foundIn } from "../engine/image-lookups.ts";
 import { type Answer, type ApiCall, param, passOn } from "../request/call.ts";
 
@@ -13,6 +16,7 @@ export async function inspectDistribution(call: ApiCall): Promise<Answer> {
   lookups.note(param(call, "image"), {
     hasFailed: call.response.statusCode !== 200,
     found: here.status === 200 ? foundIn(here) : undefined,
+    isPulled: here.status === 200 && isFromRegistry(decodeImage(jsonOf(here))),
   });
   return undefined;
 }
