@@ -36,7 +36,11 @@ const ROWS = [
     { Status: "running", Health: { Log: [{ ExitCode: 1 }, { ExitCode: 0, Output: "ok" }] } },
     { ...base, phase: "running" },
   ],
-  ["paused, which is alive", { Status: "paused", Pid: 7 }, { ...base, phase: "running", pid: 7 }],
+  [
+    "paused, which is alive",
+    { Status: "paused", Pid: 7 },
+    { ...base, phase: "running", pid: 7, isPaused: true },
+  ],
   [
     "ended, which the Engine calls unhealthy whatever it was",
     { Status: "exited", ExitCode: 137, OOMKilled: true, Health: { Status: "unhealthy" } },
