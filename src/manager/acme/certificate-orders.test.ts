@@ -283,7 +283,7 @@ test("the Retry-After of an unavailable issuer holds for all names, and the orde
 
 test("a day's hint for polling delays neither a quick order, nor the retry of a slow one", async (t) => {
   const { issuer, pass, deploy, enable, record } = await running(t);
-  const stall = { kind: "waiting", retryAfterMs: DAY_MS, problem: "no answer" } as const;
+  const stall = { kind: "waiting", retryAfterMs: DAY_MS } as const;
   issuer.stall = stall;
   await pass(1_000);
   issuer.stall = undefined;
@@ -293,12 +293,22 @@ test("a day's hint for polling delays neither a quick order, nor the retry of a 
   issuer.stall = stall;
   await deploy("slow.test");
   await pass(2 * MINUTE_MS);
-  assert.match(record("slow.test")?.attempt?.failure?.detail ?? "", /no answer$/);
+  assert.equal(record("slow.test")?.attempt?.failure?.kind, "slow");
   issuer.stall = undefined;
   await enable({ round: "next" });
   await pass(5_000);
   assert.notEqual(record("slow.test")?.issued, undefined);
   assert.equal(issuer.ordersOf("slow.test").length, 1);
+});
+
+test("a retry does not wait until the issuer repeats a failed challenge", async (t) => {
+  const { issuer, pass, enable, record } = await running(t);
+  issuer.stall = { kind: "waiting", retryAfterMs: DAY_MS, problem: "no answer" };
+  await pass(2 * MINUTE_MS);
+  await enable({ round: "next" });
+  await pass(5_000);
+  assert.equal(issuer.ordersOf(SHOP).length, 2);
+  assert.deepEqual(record()?.attempt?.failure, { kind: "challenge", detail: "no answer" });
 });
 
 test("the Retry-After of a refused poll is no hint, and delays the order", async (t) => {

@@ -199,6 +199,25 @@ test("a failed challenge ends a pending order, unless the issuer tries again", a
   }
 });
 
+test("an invalid order names its failed challenge, even if the error is empty like ZeroSSL's", async () => {
+  const challenges = [{ type: "http-01", status: "invalid", error: {} }];
+  answers.set("/empty", () => ({ status: "invalid", authorizations: [`${base}/authorization`] }));
+  answers.set("/authorization", () => ({ status: "invalid", challenges }));
+  const step = issuer.advance("a.test", { url: `${base}/empty`, key, thumbprint: "" }, signal);
+  await assert.rejects(step, { kind: "challenge", message: "the challenge has failed" });
+});
+
+test("an order's hint for polling counts, although its authorization has none", async () => {
+  const challenges = [{ type: "http-01", status: "processing" }];
+  answers.set("/authorization", () => ({ status: "pending", challenges }));
+  answers.set("/hint", (response) => {
+    response.setHeader("Retry-After", "10");
+    return { status: "pending", authorizations: [`${base}/authorization`] };
+  });
+  const step = await issuer.advance("a.test", { url: `${base}/hint`, key, thumbprint: "" }, signal);
+  assert.deepEqual(step, { kind: "waiting", retryAfterMs: 10_000 });
+});
+
 test("an unusable answer leaves the order open, and the status invalid ends it", async () => {
   const order = { url: `${base}/late`, key, thumbprint: "" };
   for (const [statusCode, body, hasFailed] of [

@@ -22,6 +22,8 @@ import { runLego } from "./lego.ts";
 
 /** RFC 5280 §5.3.1 */
 const KEY_COMPROMISE = 1;
+/** ZeroSSL gives no reason for a failed challenge. */
+const NO_REASON = "the challenge has failed";
 
 const directorySchema = v.object({
   newAccount: v.string(),
@@ -109,6 +111,7 @@ export class HttpIssuer implements Issuer {
       if (order.status !== "pending") this.#started.delete(url);
       if (order.status === "valid") return { kind: "issued", chain: await this.#download(order) };
       if (order.status === "invalid") throw await this.#failureOf(order);
+      const orderHintMs = exchange.retryAfterMs;
       let problem: string | undefined;
       if (order.status === "pending") problem = await this.#authorize(order);
       else if (order.status === "ready") {
@@ -116,7 +119,8 @@ export class HttpIssuer implements Issuer {
         await client.finalizeOrder(order, request);
       } else if (order.status !== "processing")
         throw new IssuerError("refused", "its answer is no order");
-      return { kind: "waiting", ...defined({ retryAfterMs: exchange.retryAfterMs, problem }) };
+      const { retryAfterMs = orderHintMs } = exchange;
+      return { kind: "waiting", ...defined({ retryAfterMs, problem }) };
     });
   }
 
@@ -195,7 +199,7 @@ export class HttpIssuer implements Issuer {
       if (problem === undefined) return undefined;
     }
     this.#started.delete(order.url);
-    throw new FailedOrderError("challenge", problem ?? "the challenge has failed");
+    throw new FailedOrderError("challenge", problem ?? NO_REASON);
   }
 
   async #start(order: acme.Order, challenge: Challenge): Promise<void> {
@@ -214,6 +218,8 @@ export class HttpIssuer implements Issuer {
     );
     const [detail] = challenges.flatMap(({ error }) => detailOf(error) ?? []);
     if (detail !== undefined) return new FailedOrderError("challenge", detail);
+    if (challenges.some(({ status }) => status === "invalid"))
+      return new FailedOrderError("challenge", detailOf(order.error) ?? NO_REASON);
     return new FailedOrderError("refused", detailOf(order.error) ?? "the order has expired");
   }
 }

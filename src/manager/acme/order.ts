@@ -111,8 +111,9 @@ async function completed(
     if (step.kind === "issued") return step.chain;
     const waitMs = Math.max(pollMs, Math.min(step.retryAfterMs ?? 0, HINT_MS_MAX));
     if (clock.monotonic() + waitMs > deadline) {
-      const reason = step.problem === undefined ? "" : `: ${step.problem}`;
-      throw new IssuerError("slow", `it has not completed the order yet${reason}`);
+      // The issuer's own next try may be a day away.
+      if (step.problem !== undefined) throw new FailedOrderError("challenge", step.problem);
+      throw new IssuerError("slow", "it has not completed the order yet");
     }
     await delay(clock, "acme order", waitMs, signal);
   }
