@@ -21,6 +21,11 @@ function clusterWith(options: object, serviceCount = 0): EncryptionCase["existin
 
 const ENCRYPTED = swarmWith({ encrypted: "" });
 const PUBLIC = swarmWith({}, "203.0.113.1");
+const PUBLIC_LEADER = decodeSnapshot({
+  nodes: [
+    { Status: { Addr: "0.0.0.0", State: "ready" }, ManagerStatus: { Addr: "203.0.113.1:2377" } },
+  ],
+});
 const NEW = { existing: clusterWith({}), encrypted: [], addresses: ["eth0"], isNewCluster: true };
 
 test("the copy encrypts for an encrypted Swarm and for public addresses, or says that it does not", () => {
@@ -28,6 +33,7 @@ test("the copy encrypts for an encrypted Swarm and for public addresses, or says
     [{}, /^none .*private/],
     [{ swarm: swarmWith({}, "203.0.113.1", "down") }, /^none .*private/],
     [{ swarm: PUBLIC }, /^try .*public/],
+    [{ swarm: PUBLIC_LEADER }, /^try .*public/],
     [{ addresses: ["2001:db8::1"] }, /^try .*public/],
     [{ swarm: PUBLIC, isNewCluster: false }, /^none .*OFF/],
     [{ swarm: ENCRYPTED }, /^require /],

@@ -1,5 +1,6 @@
 /** Decides whether `weft import copy` switches the cluster's encryption on, and does that before anything is copied. */
 import { ConflictError, InvalidParameterError } from "../../base/errors.ts";
+import { hostOf } from "../../base/net/host-port.ts";
 import { canonicalAddress, isPrivateAddress } from "../../base/net/ip-address.ts";
 import { ENCRYPTED_OPTION, isEncrypted } from "../../manager/store/queries/encryption.ts";
 import type { EngineClient } from "../../node/engine/docker/engine-client.ts";
@@ -38,7 +39,10 @@ export function encryptionStep(init: EncryptionCase): EncryptionStep {
   const wasEncrypted = swarm.networks.some(
     ({ Ingress, Options }) => Ingress && isEncrypted({ driverOptions: Options as Labels }),
   );
-  const old = swarm.nodes.filter((node) => !isDown(node)).map(({ Status }) => Status.Addr);
+  // A Swarm's leader often has 0.0.0.0 in its status.
+  const old = swarm.nodes
+    .filter((node) => !isDown(node))
+    .flatMap(({ Status, ManagerStatus }) => [Status.Addr, hostOf(ManagerStatus.Addr)]);
   const known = [...addresses, ...old].flatMap((address) => canonicalAddress(address) ?? []);
   if (!wasEncrypted && known.every(isPrivateAddress))
     return {

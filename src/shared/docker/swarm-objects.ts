@@ -22,6 +22,7 @@ const node = object({
   Version,
   Spec: object({ Role: text, Availability: text, Labels: labels }),
   Status: object({ State: text, Message: text, Addr: text }),
+  ManagerStatus: object({ Addr: text }),
   Description: object({
     Hostname: text,
     Platform: object({ OS: text, Architecture: text }),
