@@ -21,6 +21,7 @@ import type { StoreKeys } from "../../manager/store/store-keys.ts";
 import { MoveReaper } from "../../manager/volume-moves/move-reaper.ts";
 import { VolumeController } from "../../manager/volumes/volume-controller.ts";
 import { readHostRoutes } from "../../node/agent/host/host-routes.ts";
+import { hasBrokenPath } from "../../shared/cluster/nodes/network-problems.ts";
 import type { Plugins } from "../../shared/plugins/plugins.ts";
 import type { ImageSource } from "../../shared/protocol/image-transfer.ts";
 import { ClusterLock } from "./cluster-lock.ts";
@@ -86,6 +87,7 @@ export class LeaderRole implements Startable {
       clock,
       log,
       onKeys: (keys) => this.dispatcher.setGossipKeys(keys),
+      isPathBroken: () => store.view().list("node").some(hasBrokenPath),
     });
     this.tunnelKeys = new KeyRotation({ store, clock, log });
     this.rootRotator = new RootRotator({ store, clock, log });

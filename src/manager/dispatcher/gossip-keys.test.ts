@@ -13,7 +13,7 @@ import { KeySpread } from "./key-spread.ts";
 const HOUR_MS = 3_600_000;
 const NO_KEY = Buffer.alloc(16);
 
-function manager(kept = new Map<string, string>()) {
+function manager(kept = new Map<string, string>(), isPathBroken = () => false) {
   const clock = new FakeClock();
   const sent: string[][] = [];
   const secrets = {
@@ -27,7 +27,7 @@ function manager(kept = new Map<string, string>()) {
       confirm = resolve;
     });
   };
-  const keys = new GossipKeys({ secrets, clock, log: silentLogger, onKeys });
+  const keys = new GossipKeys({ secrets, clock, log: silentLogger, onKeys, isPathBroken });
   const pass = async (ms: number) => {
     clock.advance(ms);
     await setImmediate();
@@ -61,6 +61,20 @@ test("a new key opens everywhere for a minute before it seals, and the ring hold
     [third, fourth, second],
     [fourth, third, second],
   ]);
+});
+
+test("a broken path delays a scheduled rotation until its repair, but no requested one", async () => {
+  let isBroken = true;
+  const { keys, sent, pass } = manager(new Map(), () => isBroken);
+  await keys.start();
+  await keys.rotate();
+  await pass(60_000);
+  await pass(100 * HOUR_MS);
+  assert.equal(sent.length, 3);
+  isBroken = false;
+  await pass(10_000);
+  assert.equal(sent.length, 4);
+  await keys.stop();
 });
 
 test("a manager that starts again goes on with the keys, also in the middle of a change", async () => {
@@ -255,6 +269,7 @@ test("in any order of removals, members that confirm in time always understand e
           set: async (n, value) => void kept.set(n, value),
         },
         onKeys: (sent) => spread.send(sent, members),
+        isPathBroken: () => false,
       });
       const pass = async (ms: number) => {
         for (let at = 0; at < ms; at += 150) {

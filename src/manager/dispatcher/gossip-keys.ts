@@ -26,7 +26,7 @@ const SPREAD_MS = 60_000;
  * they reconnect.
  */
 const CONFIRMED_MS_MAX = 5_000;
-/** A failed write is repeated after this. */
+/** A failed write or a postponed rotation is tried again after this. */
 const RETRY_MS = 10_000;
 
 /** The stored keys. The first one encrypts, all decrypt. The second becomes the first when it has spread. */
@@ -71,6 +71,8 @@ export interface GossipKeysComponents {
   readonly log: Logger;
   /** Called with the keys at the start, and after each durable change. Resolves when all reachable nodes have them. */
   readonly onKeys: (keys: readonly Uint8Array[]) => Promise<void>;
+  /** Whether a node gossips, but cannot reach the leader. A scheduled rotation waits, because it would exclude that node. */
+  readonly isPathBroken: () => boolean;
 }
 
 export class GossipKeys implements Startable {
@@ -155,7 +157,9 @@ export class GossipKeys implements Startable {
 
   /** The keys may have changed since the timer was set. */
   async #advanceIfDue(kept: KeptKeys): Promise<void> {
-    if (kept === this.#kept && !this.#stopped) await this.#advance(kept);
+    if (kept !== this.#kept || this.#stopped) return;
+    if (!kept.isSpreading && this.#components.isPathBroken()) this.#arm(kept, RETRY_MS);
+    else await this.#advance(kept);
   }
 
   /** Resolves with true when the next step is stored and sent. A failed step is repeated later. */

@@ -8,6 +8,7 @@ import { ConflictError } from "../../../base/errors.ts";
 import { Reconciler, type Startable } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
 import { shortList } from "../../../base/text/short-list.ts";
+import { hasBrokenPath } from "../../../shared/cluster/nodes/network-problems.ts";
 import { nodeStateOf, servesNothing } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Node } from "../../../shared/cluster/objects.ts";
 import { hasEncryption, wantedGeneration } from "../../store/queries/encryption.ts";
@@ -17,7 +18,7 @@ import { ROTATION_MS } from "../gossip-keys.ts";
 
 /** The pause between two checks whether a change is due. */
 const CHECK_MS = 60_000;
-/** A node that is down may only be cut off from the leader. After this time without a change, it delays no new keys. */
+/** A node that is down may only be cut off. After this time without a change, it delays no new keys. */
 const DOWN_MS_MAX = 24 * 3_600_000;
 
 /**
@@ -37,7 +38,8 @@ function isDue(snapshot: Snapshot, nowMs: number): boolean {
 /** Whether the node has no session, and its kernel may still use its keys. */
 function isAwaited(node: Node, nowMs: number): boolean {
   const { kind } = nodeStateOf(node);
-  if (kind === "unreachable") return nowMs - Date.parse(node.updatedAt) < DOWN_MS_MAX;
+  if (kind === "unreachable")
+    return hasBrokenPath(node) || nowMs - Date.parse(node.updatedAt) < DOWN_MS_MAX;
   return kind === "reconnecting" || kind === "daemon away";
 }
 

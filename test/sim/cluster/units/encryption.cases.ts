@@ -98,3 +98,20 @@ scenario(
     for (const { kernel } of [booted, upgraded]) assert.equal(kernel.view?.encrypted, true);
   },
 );
+
+scenario(
+  "encryption: a node with a broken path to the leader keeps its other tunnels for days",
+  THREE,
+  async ({ cluster, converge }) => {
+    await converge();
+    const [leader, worker, distant] = cluster.nodes as Three;
+    cluster.world.network.cut(leader.host, distant.host);
+    cluster.world.network.cut(distant.host, leader.host);
+    await cluster.world.sleep(30_000);
+    await passDays(cluster, 1, [worker, distant]);
+    // The timer of the gossip's keys notices a step of the clock only at a start.
+    await leader.stopDaemon();
+    leader.startDaemon();
+    await passDays(cluster, 3, [worker, distant]);
+  },
+);
