@@ -401,7 +401,7 @@ export const LABELS = {
     ...oneOf("true", "prepared", "false"),
     default: "false",
     example: "true",
-    help: "true keeps the service without tasks, whatever its mode; prepared pulls its images and creates its containers, but starts none",
+    help: "true keeps the service without tasks, whatever its mode, which deletes their logs; prepared pulls its images and creates its containers, but starts none",
   }),
   devices: label({
     name: "weft.container.devices",
