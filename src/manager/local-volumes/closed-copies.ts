@@ -9,7 +9,7 @@ import {
   mountedVolumesOn,
 } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store/store.ts";
-import { freezeOf, isCopier, markAgainst, volumeMoves } from "./move-marks.ts";
+import { freezeOf, isCopier, markAgainst, sentVolumesOf } from "./move-marks.ts";
 import { recordsOn } from "./stored-records.ts";
 import { claimsOn, serviceOf } from "./volume-claims.ts";
 import { staysWithVolumes } from "./volume-policy.ts";
@@ -42,9 +42,8 @@ export function withRequiredVolumes(snapshot: Snapshot, task: Task, node: Node):
 /** The Engine creates a missing volume for any container. A service that stays would take that for its data. */
 function requiredVolumesOn(snapshot: Snapshot, task: Task, node: Node): readonly string[] {
   // If the Engine created the sender's volume, the move would overwrite an old copy with an empty one.
-  const isSender = volumeMoves(snapshot).some(({ parts }) => parts.sender === task.serviceID);
-  if (isSender) return mountedVolumesOf(task);
-  if (mountedVolumesOf(task).length === 0 || isCopier(snapshot, task)) return [];
+  if (isCopier(snapshot, task)) return sentVolumesOf(snapshot, task) ?? [];
+  if (mountedVolumesOf(task).length === 0) return [];
   const stays = (writer: VolumeClaim) => {
     const labels = serviceOf(snapshot, writer)?.spec.labels;
     return labels !== undefined && staysWithVolumes(snapshot, labels);

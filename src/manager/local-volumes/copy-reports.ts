@@ -10,10 +10,10 @@ import type {
 import { type Task } from "../../shared/cluster/objects.ts";
 import { hasEnded } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import {
-  compareCopies,
   isSameWriter,
   JOB_SLOT,
   lastTurnOf,
+  supersedes,
   writerOf,
 } from "../../shared/cluster/volumes/copy-records.ts";
 import { hasVolume, mountedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
@@ -198,12 +198,14 @@ function takeWrite(
 
 /** Repeats the end of each move to or from this node that the store lacks. */
 function supersedeOlderCopies(tx: Transaction, volume: string, node: Node): void {
-  for (const other of tx.list("node")) {
-    const order = compareCopies(recordOn(node, volume), recordOn(other, volume));
-    if (order !== "newer" && order !== "older") continue;
-    const [from, to] = order === "older" ? [node, other] : [other, node];
-    const target = recordOn(to, volume);
-    const isGivenUp = target?.loss === "accepted" || spareStateOf(to, volume) === "forgotten";
+  const routes = tx.list("node").flatMap((other) => [
+    { from: node, to: other },
+    { from: other, to: node },
+  ]);
+  for (const { from, to } of routes) {
+    const [source, target] = [recordOn(from, volume), recordOn(to, volume)];
+    if (!source || !target || !supersedes(target, source)) continue;
+    const isGivenUp = target.loss === "accepted" || spareStateOf(to, volume) === "forgotten";
     if (isGivenUp || markOf(tx, volume, from) || markOf(tx, volume, to)) continue;
     if (hasVolume(from, volume) === false) acceptLoss(tx, volume, from.id);
     if (copyOn(tx, volume, from.id) === undefined) continue;

@@ -87,6 +87,11 @@ export function isCopier(snapshot: Snapshot, { serviceID }: Pick<Task, "serviceI
   );
 }
 
+export function sentVolumesOf(snapshot: Snapshot, task: Task): readonly string[] | undefined {
+  const isSender = volumeMoves(snapshot).some(({ parts }) => parts.sender === task.serviceID);
+  return isSender ? mountedVolumesOf(task) : undefined;
+}
+
 export function mountsAny(task: Task, { volumes }: Pick<MoveRoute, "volumes">): boolean {
   return mountedVolumesOf(task).some((name) => volumes.includes(name));
 }

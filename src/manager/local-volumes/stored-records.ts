@@ -6,6 +6,7 @@ import type { Node, StoredRecord, Task } from "../../shared/cluster/objects.ts";
 import { lastTurnOf } from "../../shared/cluster/volumes/copy-records.ts";
 import { hasVolume, writtenVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store/store.ts";
+import { sentVolumesOf } from "./move-marks.ts";
 
 /** A node that has returned to 0.6.0 writes without recording, so its stored records prove nothing. */
 export function recordsOn(node: Node | undefined): readonly StoredRecord[] {
@@ -24,8 +25,10 @@ export function openLossesOn(node: Node | undefined): readonly StoredRecord[] {
   return recordsOn(node).filter(({ isMissing, loss }) => isMissing && loss === "open");
 }
 
-/** Gives a writer what its node records before the start. */
+/** Gives a writer or the sender of a move what its node records before the start. */
 export function withTurn(snapshot: Snapshot, task: Task, node: Node): Task {
+  const sentVolumes = sentVolumesOf(snapshot, task);
+  if (sentVolumes !== undefined) return { ...task, sentVolumes };
   const written = writtenVolumesOf(task);
   if (written.length === 0) return task;
   const movedCopies = node.movedCopies?.filter(({ volume }) => written.includes(volume));

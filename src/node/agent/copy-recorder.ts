@@ -82,6 +82,10 @@ export class CopyRecorder {
       this.#set(withWriter(this.#records, task, { volume, identity, generation }));
       await this.#file.idle();
     }
+    for (const volume of task.sentVolumes ?? []) {
+      this.#set(this.#records.map((it) => (it.volume === volume ? { ...it, isSent: true } : it)));
+      await this.#file.idle();
+    }
   }
 
   /** Lists the Engine's volumes, and notes which recorded copies are missing. */

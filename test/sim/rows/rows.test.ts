@@ -16,6 +16,8 @@ const MISTAKES = {
   "a snapshot in which the running twin still waits": `stay replicated ${ON_N2} rename snapshot deploy-prune revert:n1`,
   "scaling up and down in a drain": `stay replicated ${ON_N2} drain:n2 scale-2 scale-1 activate:n2`,
   "a manager from a snapshot": `stay replicated ${ON_N2} snapshot move:n3 revert:n1`,
+  "a worker's record that is older than its disk": `stay replicated ${ON_N2} snapshot move:n3 move:n2 revert-state:n2`,
+  "a manager's record that is older than its disk": `stay replicated ${ON_N2} move:n1 snapshot move:n2 move:n1 revert-state:n1`,
   "a backup that is older than the service": `stay replicated backup ${ON_N2} restore-deploy wait start:n2`,
   "a move while a disk is missing": "leave replicated deploy move:n2 unmount:n2 move:n3",
   "a snapshot beside a silent node":

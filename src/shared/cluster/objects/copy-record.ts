@@ -10,6 +10,8 @@ export interface CopyRecord {
   readonly continues: readonly string[];
   /** The last task of each replica that has written the copy. The latest comes last. */
   readonly writers: readonly CopyWriter[];
+  /** A move has read this generation, so any other copy may continue it. */
+  readonly isSent?: true;
   readonly isMissing?: true;
 }
 

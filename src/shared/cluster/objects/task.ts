@@ -188,6 +188,8 @@ export interface Task extends ObjectMeta {
   /** Orders the writers of local volumes without a clock. It exceeds each turn that a node had reported at the assignment. */
   readonly volumeTurn?: number;
   readonly movedCopies?: readonly MovedCopy[];
+  /** The volumes that the task sends to another node, as a part of a move. */
+  readonly sentVolumes?: readonly string[];
   /** The cluster volumes for its mounts. Written by the scheduler. */
   readonly volumes?: readonly VolumeAttachment[];
 }

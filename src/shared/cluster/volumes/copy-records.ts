@@ -8,18 +8,16 @@ export const JOB_SLOT = 0;
 /** A record keeps so many writers and moves. The source of an earlier move then counts as diverged. */
 const HISTORY_MAX = 8;
 
-type Lineage = Pick<CopyRecord, "generation" | "continues">;
-
-/** How the first copy relates to the second one. */
-export function compareCopies(
-  a: Lineage | undefined,
-  b: Lineage | undefined,
-): "same" | "newer" | "older" | "diverged" | "unknown" {
-  if (a === undefined || b === undefined) return "unknown";
-  const has = (one: Lineage, { generation }: Lineage) =>
-    one.generation === generation || one.continues.includes(generation);
-  if (has(a, b)) return has(b, a) ? "same" : "newer";
-  return has(b, a) ? "older" : "diverged";
+/**
+ * Whether the copy has all writes of the other one. A record can be older than its disk, and a copy that was sent on
+ * may have gone back to that disk. So only the last copy in a chain of moves proves anything.
+ */
+export function supersedes(copy: CopyRecord, other: CopyRecord): boolean {
+  return (
+    copy.isSent !== true &&
+    copy.continues.includes(other.generation) &&
+    !other.continues.includes(copy.generation)
+  );
 }
 
 export function lastTurnOf(record: CopyRecord | undefined): number {
@@ -47,7 +45,9 @@ export function withWriter(
   const turn = Math.min(Math.max(task.volumeTurn ?? 0, lastTurnOf(old)), Number.MAX_SAFE_INTEGER);
   const writer = { ...writerOf(task), serviceID: task.serviceID, taskID: task.id, turn };
   const writers = [...(old?.writers ?? []).filter((each) => !isSameWriter(each, writer)), writer];
-  const continues = (task.movedCopies?.find(isOfVolume) ?? old)?.continues ?? [];
+  // A write to a copy that was sent on begins a new chain.
+  const origin = task.movedCopies?.find(isOfVolume) ?? (old?.isSent ? undefined : old);
+  const continues = origin?.continues ?? [];
   return [
     ...records
       .filter((each) => each !== old)

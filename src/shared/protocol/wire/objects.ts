@@ -144,6 +144,7 @@ const copyRecords = v.array(
         turn: amount,
       }),
     ),
+    isSent: v.exactOptional(v.literal(true)),
     isMissing: v.exactOptional(v.literal(true)),
   }),
 );
