@@ -112,6 +112,31 @@ test("a replica that its node still holds waits for a reconnecting node, and not
   assert.deepEqual(outcome(cluster), ["n1:1"]);
 });
 
+test("a node that was already down holds only a replica that has left its stored node", async () => {
+  await using cluster = await stayingCluster(["n1", "n2"]);
+  await deploy(cluster, "db");
+  await cluster.changeNode("n2", { state: "down" });
+  const restart = async (...held: VolumeWriter[]) => {
+    const tasks = cluster.running("db");
+    await cluster.restart(() => markAllUnknown(cluster.store));
+    for (const { id } of tasks) await cluster.endTask(id, "failed");
+    await report(cluster, "n1", written("a", 1), ...held);
+  };
+  await restart(HELD);
+  await scale(cluster, "db", 2);
+  assert.equal(cluster.spread("db"), "n1:2");
+  await scale(cluster, "db", 1);
+  for (let round = 0; round < 2; round++) {
+    await restart();
+    assert.match(outcome(cluster).join(), /^,the task waits for a report from n2/);
+  }
+  await deploy(cluster, "new", {}, [{ type: "volume", source: "files", target: "/files" }]);
+  assert.equal(cluster.spread("new"), "n1:1");
+  await cluster.store.update((tx) => returnToCopy(tx, "data", findNode(tx, "n1")));
+  await cluster.advance(10_000);
+  assert.deepEqual(outcome(cluster), ["n1:1"]);
+});
+
 test("a user's choice ends the wait for a dead node, whose late report only warns", async () => {
   await using cluster = await restarted();
   await report(cluster, "n1", written("a", 1));

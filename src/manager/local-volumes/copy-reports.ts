@@ -26,7 +26,7 @@ import { liftMark, markOf, supersedeCopy } from "./move-marks.ts";
 import { withUnknownCopies } from "./plan-claims.ts";
 import { callReaders } from "./spare-copies.ts";
 import { recordOn } from "./stored-records.ts";
-import { exempt, isWaived } from "./unreported-nodes.ts";
+import { claimedOn, exempt, isWaived } from "./unreported-nodes.ts";
 import { acceptLoss, claimOn, putClaims, withLeft } from "./volume-claim-writes.ts";
 import {
   claimKeyOf,
@@ -70,15 +70,7 @@ function beginSession(tx: Transaction, before: Node, held: readonly VolumeWriter
   const { unreported, ...node } = findNode(tx, before.id);
   if (unreported === undefined && before.description !== undefined) return;
   tx.put("node", node);
-  const confirmed = held.filter((writer) =>
-    claimsOn(node)
-      .get(writer.volume)
-      ?.some((claim) => isSameWriter(claim, writer)),
-  );
-  exempt(
-    tx,
-    confirmed.map(({ volume, service, slot }) => ({ volume, service, slot })),
-  );
+  exempt(tx, claimedOn(node, held));
   const isNew = (volume: string) => hasVolume(node, volume) && !hasVolume(before, volume);
   const claims = placedClaims(tx);
   if (claims.some(({ claim }) => isNew(claim.volume)))

@@ -1,13 +1,47 @@
 /** A manager that starts alone may have an old store. Writers that stay then wait for the nodes' reports. */
 
+import { defined } from "../../base/data/defined.ts";
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
 import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
-import type { Exemption, Node, Task } from "../../shared/cluster/objects.ts";
+import type { Exemption, Node, Task, VolumeClaim } from "../../shared/cluster/objects.ts";
 import { sameValue } from "../../shared/cluster/same-value.ts";
+import { volumeWritersAmong } from "../../shared/cluster/volumes/volume-writers.ts";
 import type { Snapshot, Transaction } from "../store/store.ts";
 import { laterNodeOf } from "./rejoined-hosts.ts";
+import { claimKeyOf, claimKeysOn } from "./volume-claims.ts";
 import { volumePolicyOf } from "./volume-policy.ts";
+
+/** Each start doubts the running replicas anew. A node that is down in the store may have taken one of them since. */
+export function awaitReports(tx: Transaction): void {
+  const nodes = tx.list("node").filter(({ description }) => description !== undefined);
+  const isDown = ({ status }: Node) => status.state === "down";
+  const running = nodes
+    .filter((node) => !isDown(node))
+    .flatMap((node) => claimedOn(node, volumeWritersAmong(tx.tasksOfNode(node.id))));
+  for (const node of nodes) {
+    const known = node.unreported ?? { revision: tx.revision, exemptions: [], only: [] };
+    const only =
+      isDown(node) && known.only ? [...without(known.only, running), ...running] : undefined;
+    if (only?.length === 0) continue;
+    const exemptions = without(known.exemptions, running);
+    tx.put("node", {
+      ...node,
+      unreported: { revision: known.revision, exemptions, ...defined({ only }) },
+    });
+  }
+}
+
+/** Those of the writers that have their data on the node. */
+export function claimedOn(node: Node, writers: readonly VolumeClaim[]): readonly VolumeClaim[] {
+  return writers
+    .filter((writer) => claimKeysOn(node).has(claimKeyOf(writer)))
+    .map(({ volume, service, slot }) => ({ volume, service, slot }));
+}
+
+function without<T>(all: readonly T[], others: readonly T[]): readonly T[] {
+  return all.filter((each) => !others.some((other) => sameValue(each, other)));
+}
 
 /** The nodes on which the task's replica may have written the volume without the store's knowledge. */
 export function unreportedNodesFor(
@@ -16,15 +50,16 @@ export function unreportedNodesFor(
   volume: string,
 ): readonly Node[] {
   const { name } = task.serviceAnnotations;
-  const isHeldElsewhere = (each: Exemption) =>
+  const isOfTask = (each: Exemption) =>
     each.volume === volume && (each.service !== name || each.slot === task.slot);
   return snapshot.list("node").filter((node) => {
     if (node.unreported === undefined || isWaived(node, volume)) return false;
+    if (node.unreported.only?.some(isOfTask) === false) return false;
     if (!meetsExpressions(task.spec.placement?.constraints, node)) return false;
     const { kind } = nodeStateOf(node);
     if (kind === "left" || laterNodeOf(snapshot, node) !== undefined) return false;
     // The node that holds the replica may have returned to a snapshot together with the store.
-    return node.status.state !== "down" || !node.unreported.exemptions.some(isHeldElsewhere);
+    return node.status.state !== "down" || !node.unreported.exemptions.some(isOfTask);
   });
 }
 
@@ -53,7 +88,7 @@ export function exempt(
   for (const node of tx.list("node")) {
     if (node.unreported === undefined || nodeIDs?.has(node.id) === false) continue;
     const known = node.unreported.exemptions;
-    const exemptions = [...known, ...added.filter((a) => !known.some((b) => sameValue(a, b)))];
+    const exemptions = [...known, ...without(added, known)];
     tx.put("node", { ...node, unreported: { ...node.unreported, exemptions } });
   }
 }

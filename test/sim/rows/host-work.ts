@@ -50,7 +50,7 @@ export const HOST_WORK: Actions = {
   "revert-state": onHost("snapshot", 2, hasSnapshot, (site, host) =>
     whileOff(site, host, () => host.snapshot?.putStateBack()),
   ),
-  backup: { weight: 1, topic: "restore", isPossible: isWhole, run: backUp },
+  backup: { weight: 1, topic: "restore", run: backUp },
   restore: { weight: 1.5, topic: "restore", isPossible: canRestore, run: restore },
   /** The manual's steps, up to the start of the workers. */
   "restore-deploy": {

@@ -9,6 +9,7 @@ import type {
 } from "../../../shared/cluster/objects.ts";
 import type { VolumeWriter } from "../../../shared/cluster/volumes/volume-writers.ts";
 import { takeReport } from "../../local-volumes/copy-reports.ts";
+import { awaitReports } from "../../local-volumes/unreported-nodes.ts";
 import type { NodeAddresses } from "../../store/queries/underlay.ts";
 import { withExpected } from "../../store/records/expected-nodes.ts";
 import type { Store } from "../../store/store.ts";
@@ -77,12 +78,10 @@ export function statusOfReachable(node: Node, addresses?: NodeAddresses): NodeSt
 /** The only manager, which has just started, knows neither which nodes live nor what they have written. Down nodes stay down. */
 export async function markAllUnknown(store: Store): Promise<void> {
   await store.update((tx) => {
+    awaitReports(tx);
     for (const node of tx.list("node")) {
-      if (node.status.state === "down" || node.description === undefined) continue;
-      const { unreported = { revision: tx.revision, exemptions: [] } } = node;
-      const status =
-        node.status.state === "ready" ? statusOf(node, "unknown", DOUBTED.message) : node.status;
-      tx.put("node", { ...node, status, unreported });
+      if (node.status.state !== "ready" || node.description === undefined) continue;
+      tx.put("node", { ...node, status: statusOf(node, "unknown", DOUBTED.message) });
     }
   });
 }

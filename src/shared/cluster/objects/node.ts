@@ -271,7 +271,12 @@ export interface Node extends ObjectMeta {
   readonly copyRecords?: readonly StoredRecord[];
   readonly movedCopies?: readonly MovedCopy[];
   /** Set from the start of the only manager, at this revision, until the node's next session. */
-  readonly unreported?: { readonly revision: number; readonly exemptions: readonly Exemption[] };
+  readonly unreported?: {
+    readonly revision: number;
+    readonly exemptions: readonly Exemption[];
+    /** Set if the node was already down. Only these replicas wait for it. */
+    readonly only?: readonly VolumeClaim[];
+  };
   readonly managerStatus?: {
     readonly leader: boolean;
     readonly reachability: "unknown" | "unreachable" | "reachable";
