@@ -275,3 +275,15 @@ for (const [policy, expected] of [
     assert.deepEqual(outcome(cluster), ["n1:1"]);
   });
 }
+
+test("a global service cannot be scaled, so a constraint stops it for the restore of a volume", async () => {
+  await using cluster = await stayingCluster(["n1"]);
+  await deploy(cluster, "db", { mode: { global: {} } });
+  const writers = [{ service: "db", serviceID: "db", taskID: "a", turn: 1 }];
+  await report(cluster, "n1", { ...written("a", 1), writers, isMissing: true });
+  await cluster.endTask(cluster.running("db")[0]?.id ?? "", "failed");
+  await cluster.advance(60_000);
+  const snapshot = cluster.store.view();
+  const { causes } = diagnoser(snapshot, 0)(snapshot.get("service", "db") ?? assert.fail());
+  assert.match(causes.map(({ fix }) => fix).join(), /constraint node.hostname!=n1 /);
+});

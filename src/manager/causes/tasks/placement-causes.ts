@@ -232,7 +232,7 @@ function wordsOf(subject: Subject, obstacle: Obstacle, node: Node): Advice & { r
     case "unusable-copy":
       return {
         reason: `the copy of volume ${obstacle.volume} is ${obstacle.state}`,
-        fix: closedCopyFix(obstacle, nodeName(node)),
+        fix: closedCopyFix(obstacle, nodeName(node), isGlobal(subject.service)),
       };
     case "volume":
       return {

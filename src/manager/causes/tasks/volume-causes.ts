@@ -107,15 +107,22 @@ function waitForData(problem: string, fix: Advice): TaskCause {
   return { kind: "volume", severity: "failing", problem, ...fix };
 }
 
-function diskFix(node: string): string {
-  return `${diskAdvice(node)} To restore a backup there, scale the service to 0 first.`;
+function diskFix(node: string, isGlobal = false): string {
+  const stop = isGlobal
+    ? `give the service the constraint node.hostname!=${node} until the files are back`
+    : "scale the service to 0 first";
+  return `${diskAdvice(node)} To restore a backup there, ${stop}.`;
 }
 
 /** The fix for a copy that keeps a task from its node. */
-export function closedCopyFix({ volume, state }: ClosedCopy, node: string): string {
+export function closedCopyFix(
+  { volume, state }: ClosedCopy,
+  node: string,
+  isGlobal: boolean,
+): string {
   if (state === "moving") return "Wait for the end of the move.";
   if (state === "missing")
-    return `${diskFix(node)} To continue with an empty volume, run ${command("weft", "volume", "forget", volume, node)}.`;
+    return `${diskFix(node, isGlobal)} To continue with an empty volume, run ${command("weft", "volume", "forget", volume, node)}.`;
   const old =
     state === "stale"
       ? ` To continue with the data from before the move, run ${command("weft", "volume", "return", "--force", volume, node)}.`
