@@ -9,7 +9,7 @@ import {
   mountedVolumesOn,
 } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store/store.ts";
-import { freezeOf, isCopier, markAgainst, sentVolumesOf } from "./move-marks.ts";
+import { freezeOf, isCopier, markOf, sentVolumesOf } from "./move-marks.ts";
 import { recordsOn } from "./stored-records.ts";
 import { claimsOn, serviceOf } from "./volume-claims.ts";
 import { staysWithVolumes } from "./volume-policy.ts";
@@ -21,8 +21,8 @@ export interface ClosedCopy {
 
 /** The copy that keeps the task from this node. */
 export function closedCopyOn(snapshot: Snapshot, task: Task, node: Node): ClosedCopy | undefined {
-  const mark = markAgainst(snapshot, task, node);
-  if (mark !== undefined) return { volume: mark.volume, state: mark.state };
+  const [mark] = mountedVolumesOf(task).flatMap((volume) => markOf(snapshot, volume, node) ?? []);
+  if (mark && !isCopier(snapshot, task)) return { volume: mark.volume, state: mark.state };
   const frozen = freezeOf(snapshot, task, node.id)?.volumes[0];
   if (frozen !== undefined) return { volume: frozen, state: "moving" };
   const volume = requiredVolumesOn(snapshot, task, node).find(

@@ -5,9 +5,9 @@ import type {
   CopyWriter,
   Node,
   StoredRecord,
+  Task,
   VolumeClaim,
 } from "../../shared/cluster/objects.ts";
-import { type Task } from "../../shared/cluster/objects.ts";
 import { hasEnded } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   isSameWriter,

@@ -1,16 +1,14 @@
 /** The claims of jobs on volumes that no replica writes. They return each run to the data of the first one. Pure. */
 import { onceForEach } from "../../base/data/memo.ts";
 import { canHostTasks } from "../../shared/cluster/nodes/node-state.ts";
-import type { Service, Task, VolumeClaim } from "../../shared/cluster/objects.ts";
-import { JOB_SLOT } from "../../shared/cluster/volumes/copy-records.ts";
-import { followedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
+import type { Service, Task } from "../../shared/cluster/objects.ts";
 import type { Snapshot } from "../store/store.ts";
-import { locationOf, type PlacedClaim } from "./volume-claims.ts";
+import { locationOf, type PlacedClaim, writesOf } from "./volume-claims.ts";
 
 /** Whether the task is a job's run that has had a volume to write to. */
 export function hasJobWritten(task: Task): boolean {
   if (task.jobIteration === undefined || task.status.containerStatus === undefined) return false;
-  return followedVolumesOf(task).some(({ isWritten }) => isWritten);
+  return writesOf(task).length > 0;
 }
 
 /** The copies that each job's latest run has written, unless its node is down or drained. */
@@ -19,15 +17,8 @@ export function latestJobCopies(snapshot: Snapshot): readonly PlacedClaim[] {
     const task = runsByAge(snapshot.tasksOfService(id)).at(-1);
     const node = snapshot.get("node", task?.nodeID ?? "");
     if (task === undefined || node === undefined || !canHostTasks(node)) return [];
-    return jobClaimsOf(task).map((claim) => ({ claim, place: locationOf(node) }));
+    return writesOf(task).map((claim) => ({ claim, place: locationOf(node) }));
   });
-}
-
-export function jobClaimsOf(task: Task): readonly VolumeClaim[] {
-  if (task.jobIteration === undefined) return [];
-  return followedVolumesOf(task)
-    .filter(({ isWritten }) => isWritten)
-    .map(({ name }) => ({ volume: name, service: task.serviceAnnotations.name, slot: JOB_SLOT }));
 }
 
 /** The tasks of a job with several completions spread over the nodes. A damaged service may lack its spec. */

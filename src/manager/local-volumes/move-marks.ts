@@ -6,8 +6,8 @@ import type {
   Task,
   UnusableCopy,
   VolumeMove,
+  VolumePlace,
 } from "../../shared/cluster/objects.ts";
-import { type VolumePlace } from "../../shared/cluster/objects.ts";
 import { mountedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
 import { findCluster } from "../store/queries/finders.ts";
 import type { Snapshot, Transaction } from "../store/store.ts";
@@ -23,13 +23,9 @@ export function unusableCopies(snapshot: Snapshot): readonly UnusableCopy[] {
   return findCluster(snapshot)?.unusableCopies ?? [];
 }
 
-export function isCopyOn(snapshot: Snapshot, { place }: UnusableCopy, node: Node): boolean {
-  return isSameHost(snapshot, place, node);
-}
-
 export function markOf(snapshot: Snapshot, volume: string, node: Node): UnusableCopy | undefined {
   return unusableCopies(snapshot).find(
-    (copy) => copy.volume === volume && isCopyOn(snapshot, copy, node),
+    (copy) => copy.volume === volume && isSameHost(snapshot, copy.place, node),
   );
 }
 
@@ -72,12 +68,6 @@ export function supersedeCopy(
         : each,
     ),
   );
-}
-
-/** The unusable copy that keeps the task from this node. */
-export function markAgainst(snapshot: Snapshot, task: Task, node: Node): UnusableCopy | undefined {
-  if (isCopier(snapshot, task)) return undefined;
-  return mountedVolumesOf(task).flatMap((volume) => markOf(snapshot, volume, node) ?? [])[0];
 }
 
 /** Whether the task runs the rsync of a move. Only these ignore marks and freezes. */

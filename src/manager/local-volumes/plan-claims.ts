@@ -14,36 +14,32 @@ import {
 import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { JOB_SLOT } from "../../shared/cluster/volumes/copy-records.ts";
 import {
-  followedVolumesOf,
   hasVolume,
   isInMemory,
   isLocalVolume,
   mountedVolumesOf,
 } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store/store.ts";
-import { jobClaimsOf, latestJobCopies } from "./job-claims.ts";
+import { latestJobCopies } from "./job-claims.ts";
 import { markOf } from "./move-marks.ts";
 import { rejoinedPlace } from "./rejoined-hosts.ts";
 import { openLossesOn } from "./stored-records.ts";
 import { claimOn, withLeft, withoutOwnCopy } from "./volume-claim-writes.ts";
 import {
   claimKeyOf,
-  claimsMadeBy,
   hasReplica,
   locationOf,
   type PlacedClaim,
   placedClaims,
   serviceOf,
   spareStateOf,
+  writesOf,
 } from "./volume-claims.ts";
 import { staysWithVolumes } from "./volume-policy.ts";
 
-/** A task that was given up runs on a node that may not have returned. A dismissed one is about to stop. */
+/** A task that was given up runs on a node that may not have returned. */
 export function isWriting(task: Task): boolean {
-  const { isGivenUp, isDismissed } = task.orchestration ?? {};
-  return (
-    task.status.state === "running" && isWanted(task) && isGivenUp !== true && isDismissed !== true
-  );
+  return isUsing(task) && isWanted(task) && task.orchestration?.isGivenUp !== true;
 }
 
 /** A node reports the removal of a volume within this time, so a quick deploy can arrive before the report. */
@@ -236,7 +232,7 @@ function usesOf(snapshot: Snapshot, firstUse: string): readonly Use[] {
     usersAmong(snapshot.tasksOfNode(node.id))
       .filter((task) => presenceOf(task, node) === "present")
       .flatMap((task) =>
-        [...claimsMadeBy(task), ...jobClaimsOf(task)].map((claim) => ({
+        writesOf(task).map((claim) => ({
           task,
           claim,
           place: { ...locationOf(node), firstUse },
@@ -248,7 +244,7 @@ function usesOf(snapshot: Snapshot, firstUse: string): readonly Use[] {
 /** A stopping task still writes. A user has given up the writes of a dismissed one. */
 export function isUsing(task: Task): boolean {
   const mayWrite = task.status.state === "running" && task.orchestration?.isDismissed !== true;
-  return mayWrite && followedVolumesOf(task).some(({ isWritten }) => isWritten);
+  return mayWrite && writesOf(task).length > 0;
 }
 
 const usersAmong = onceForEach((tasks: readonly Task[]) => tasks.filter(isUsing));

@@ -109,8 +109,7 @@ export function claimsReturningTo(
     if (claims.some(hasLeftIt)) return claims.filter(hasLeftIt);
     const live = claims.filter(({ claim }) => hasReplica(snapshot, claim));
     const candidates = live.length > 0 ? live : claims;
-    const there = candidates.filter(({ place }) => isThere(place));
-    if (there.length > 0) return [];
+    if (candidates.some(({ place }) => isThere(place))) return [];
     // A service that only shares the present copy follows. Any other service stays.
     const follows = ({ place }: PlacedClaim) =>
       !isKnown || all.some((other) => hasLeftIt(other) && other.place.nodeID === place.nodeID);

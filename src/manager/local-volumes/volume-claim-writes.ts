@@ -5,8 +5,7 @@ import type { Node, SpareCopy, VolumeClaim, VolumePlace } from "../../shared/clu
 import { hasVolume } from "../../shared/cluster/volumes/local-volumes.ts";
 import { findCluster } from "../store/queries/finders.ts";
 import type { Transaction } from "../store/store.ts";
-import type { PlacedClaim } from "./volume-claims.ts";
-import { claimsOn, leftCopiesOf } from "./volume-claims.ts";
+import { claimsOn, leftCopiesOf, type PlacedClaim } from "./volume-claims.ts";
 
 /** Claims of removed nodes that the cluster keeps. The oldest ones are forgotten, and cause no warning. */
 const LOST_CLAIMS_MAX = 1_000;

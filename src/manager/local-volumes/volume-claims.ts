@@ -9,7 +9,7 @@ import type {
   VolumePlace,
 } from "../../shared/cluster/objects.ts";
 import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
-import { JOB_SLOT } from "../../shared/cluster/volumes/copy-records.ts";
+import { JOB_SLOT, writerOf } from "../../shared/cluster/volumes/copy-records.ts";
 import { followedVolumesOf, hasVolume } from "../../shared/cluster/volumes/local-volumes.ts";
 import { findCluster } from "../store/queries/finders.ts";
 import type { Snapshot } from "../store/store.ts";
@@ -98,11 +98,14 @@ export function claimantOf({ service, slot }: Pick<VolumeClaim, "service" | "slo
 
 /** The claims that a replica's task makes when it runs. Jobs and readers go where the writers are. */
 export function claimsMadeBy(task: Task): readonly VolumeClaim[] {
-  const { slot, jobIteration } = task;
-  if (slot === undefined || jobIteration !== undefined) return [];
+  return task.jobIteration === undefined ? writesOf(task) : [];
+}
+
+/** The volumes that a replica or a job writes. */
+export function writesOf(task: Task): readonly VolumeClaim[] {
   return followedVolumesOf(task)
     .filter(({ isWritten }) => isWritten)
-    .map(({ name }) => ({ volume: name, service: task.serviceAnnotations.name, slot }));
+    .map(({ name }) => ({ volume: name, slot: JOB_SLOT, ...writerOf(task) }));
 }
 
 /** Whether the task's slot has data on the node. */

@@ -5,7 +5,8 @@ import { Reconciler, type Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { UnusableCopy, VolumeMove } from "../../shared/cluster/objects.ts";
 import { hasVolume } from "../../shared/cluster/volumes/local-volumes.ts";
-import { isCopyOn, putMarks, unusableCopies, volumeMoves } from "../local-volumes/move-marks.ts";
+import { putMarks, unusableCopies, volumeMoves } from "../local-volumes/move-marks.ts";
+import { isSameHost } from "../local-volumes/rejoined-hosts.ts";
 import { claimsOn } from "../local-volumes/volume-claims.ts";
 import type { Snapshot, Store, Transaction } from "../store/store.ts";
 import { isPlaced, usersOn } from "./move-users.ts";
@@ -90,7 +91,7 @@ function isObsolete(snapshot: Snapshot, copy: UnusableCopy): boolean {
   const { volume, state } = copy;
   if (volumeMoves(snapshot).some(({ volumes }) => volumes.includes(volume))) return false;
   return snapshot.list("node").some((node) => {
-    if (!isCopyOn(snapshot, copy, node)) return false;
+    if (!isSameHost(snapshot, copy.place, node)) return false;
     if (state === "stale" && claimsOn(node).has(volume)) return true;
     // A receiver that has not ended may still create the volume.
     return (

@@ -11,13 +11,13 @@ import {
 } from "../../shared/cluster/objects.ts";
 import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import {
-  isCopyOn,
   markOf,
   putMarks,
   supersedeCopy,
   unusableCopies,
   volumeMoves,
 } from "../local-volumes/move-marks.ts";
+import { isSameHost } from "../local-volumes/rejoined-hosts.ts";
 import { recordOn } from "../local-volumes/stored-records.ts";
 import { returnToCopy } from "../local-volumes/volume-choices.ts";
 import { putClaims, withLeft } from "../local-volumes/volume-claim-writes.ts";
@@ -156,7 +156,7 @@ function marksBesideTarget(
 ): readonly UnusableCopy[] {
   const target = findNode(snapshot, to.nodeID);
   return unusableCopies(snapshot).filter(
-    (copy) => !(volumes.includes(copy.volume) && isCopyOn(snapshot, copy, target)),
+    (copy) => !(volumes.includes(copy.volume) && isSameHost(snapshot, copy.place, target)),
   );
 }
 
