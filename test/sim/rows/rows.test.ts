@@ -20,6 +20,7 @@ const MISTAKES = {
   "a manager's record that is older than its disk": `stay replicated ${ON_N2} move:n1 snapshot move:n2 move:n1 revert-state:n1`,
   "a backup in which the newer copy's node is down": `stay replicated ${ON_N2} off:n3 backup start:n3 move:n3 off:n3 restore wait start:n3`,
   "a backup that is older than the service": `stay replicated backup ${ON_N2} restore-deploy wait start:n2`,
+  "a drain beside an unreported node": `leave replicated backup ${ON_N2} restore-deploy wait drain:n1 activate:n1 drain:n3`,
   "a move while a disk is missing": "leave replicated deploy move:n2 unmount:n2 move:n3",
   "a snapshot beside a silent node":
     "leave replicated deploy snapshot move:n3 stop-weft:n3 revert:n1",

@@ -8,7 +8,7 @@ import {
   hasVolume,
   mountedVolumesOn,
 } from "../../../shared/cluster/volumes/local-volumes.ts";
-import { type Copy, copiesOf } from "../../local-volumes/copies.ts";
+import { type Copy, copiesOf, copyOn } from "../../local-volumes/copies.ts";
 import { openLossesOn, recordOn } from "../../local-volumes/stored-records.ts";
 import { unreportedNodesFor } from "../../local-volumes/unreported-nodes.ts";
 import { isCopyInUse } from "../../local-volumes/volume-choices.ts";
@@ -109,7 +109,7 @@ export function lostCopies({ snapshot, service, wanted }: Subject): readonly Cau
   );
 }
 
-/** A replica runs, although a silent node may have newer data. */
+/** A replica runs, although a silent node may have newer data. A copy that a replica has left has its own warning. */
 export function withoutReport(snapshot: Snapshot, task: Task): TaskCause | undefined {
   if (task.status.state !== "running") return undefined;
   for (const { volume } of claimsMadeBy(task)) {
@@ -117,7 +117,9 @@ export function withoutReport(snapshot: Snapshot, task: Task): TaskCause | undef
     const own = snapshot.get("node", task.nodeID ?? "");
     if (own === undefined || own.unreported !== undefined || !claimsOn(own).has(volume)) continue;
     const nodes = unreportedNodesFor(snapshot, task, volume).filter(
-      (node) => nodeStateOf(node).kind !== "reconnecting",
+      (node) =>
+        nodeStateOf(node).kind !== "reconnecting" &&
+        !copyOn(snapshot, volume, node.id)?.leftBy.length,
     );
     if (nodes.length === 0) continue;
     const choices = nodes.map((node) =>

@@ -66,10 +66,15 @@ export function volumeCauses(subject: Subject): readonly Cause[] {
     (task) =>
       awaitingPlace(snapshot, task) ??
       withoutData(snapshot, task) ??
-      awaitingWriter(snapshot, task) ??
-      withoutReport(snapshot, task),
+      awaitingWriter(snapshot, task),
   );
-  return [...ofTasks, ...unnamedCopies(subject), ...unusedCopies(subject), ...lostCopies(subject)];
+  return [
+    ...ofTasks,
+    ...merged(wanted, (task) => withoutReport(snapshot, task)),
+    ...unnamedCopies(subject),
+    ...unusedCopies(subject),
+    ...lostCopies(subject),
+  ];
 }
 
 function awaitingPlace(snapshot: Snapshot, task: Task): TaskCause | undefined {
