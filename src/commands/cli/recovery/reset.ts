@@ -48,7 +48,9 @@ export const resetCommand: Command = {
     });
     for (const failure of failures) process.stderr.write(`weft reset: ${failure}\n`);
     if (failures.length === 0) {
-      const left = options["keep-data"] ? `the state in ${options["data-dir"]}` : "nothing of Weft";
+      const left = options["keep-data"]
+        ? `the state in ${options["data-dir"]}`
+        : "nothing of Weft but its records of volumes";
       process.stdout.write(`${left} is left on this host\n`);
     }
     return failures.length === 0 ? 0 : 1;
