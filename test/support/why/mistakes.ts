@@ -148,7 +148,8 @@ export const MISTAKES: Readonly<Record<string, Mistake>> = {
   },
   mount: {
     options: `${ON_N1} --restart-delay 15s --mount type=bind,src=/run/absent,dst=/x ${SLEEP}`,
-    says: /Create the mount's source/,
+    says: /mount that on the node. Otherwise correct the path/,
+    byHand: "--mount-add type=bind,src=/etc,dst=/x,readonly",
   },
   image: {
     options: `${ONCE} localhost:1/nosuch`,
