@@ -132,9 +132,11 @@ describe("the agent on a real host", { skip }, () => {
     await agent.stop();
     await startAgent();
     await until(() => agent.facts.now.applied?.revision === 1, { what: "the latest mesh" });
-    assign(task("t1"), task("t2"));
+    assign({ ...task("t1"), status: { ...task("t1").status, state: "running" } }, task("t2"));
     await until(async () => (await keeper.links()).length === 2, { what: "t3 to go" });
     assert.deepEqual(reporter.statesOf("t1"), ["running"]);
+    // The node repeats a start that the manager lacks, as after a snapshot.
+    assert.deepEqual(reporter.statesOf("t2"), ["running", "running"]);
     assert.equal(await startedAt(), before);
     await until(async () => (await engineOk("ps", "-aq")).trim().split("\n").length === 2, {
       what: "t3's container to be removed",
