@@ -11,12 +11,12 @@ import { text } from "node:stream/consumers";
 import { afterEach, beforeEach, describe, it, mock } from "node:test";
 import { promisify } from "node:util";
 import { dockerLine } from "../help/unknown-command.ts";
+import { useOwnEnvironment } from "../testing/own-environment.ts";
 import { type DaemonLink, send } from "./daemon-request.ts";
 import { findDaemon, findManagerSocket } from "./find-daemon.ts";
 import { stayOnThisHost } from "./local-commands.ts";
 
 const { env } = process;
-const { PATH } = env;
 const skip = spawnSync("docker", ["--version"]).error !== undefined && "docker is not installed";
 
 const servers: Server[] = [];
@@ -55,10 +55,10 @@ const get = async (link: DaemonLink, path = "/") => await text(await send(link, 
 const asked = async (host?: string) => await get(await findDaemon(host, local));
 
 describe("the daemon that a command asks", { skip }, () => {
+  useOwnEnvironment();
   beforeEach(async () => {
     directory = mkdtempSync(join(tmpdir(), "context-"));
-    for (const name of Object.keys(env)) if (/^(DOCKER_|WEFT_HOST)/.test(name)) delete env[name];
-    Object.assign(env, { PATH, DOCKER_CONFIG: directory });
+    env["DOCKER_CONFIG"] = directory;
     local = await daemon("local", "unix");
     warnings = "";
     mock.method(process.stderr, "write", (line: string) => (warnings += line));

@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { useOwnEnvironment } from "../testing/own-environment.ts";
 import { unknownCommand } from "./unknown-command.ts";
 
+useOwnEnvironment();
+
 const COMMANDS = ["doctor", "mesh", "nodes", "version", "lb"];
-// The developer's own Docker context must not count.
-process.env["DOCKER_HOST"] = "unix:///run/weft.sock";
 
 const DOCKER = ". Docker's CLI does that:\n  docker -H unix:///run/weft.sock";
 
