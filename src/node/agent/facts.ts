@@ -45,7 +45,7 @@ export interface NodeFacts {
   readonly isEngineStopping: boolean;
   /** How often the Engine has reported a new or removed volume. */
   readonly volumeEvents: number;
-  /** Who has written each local volume. */
+  /** The writers of each local volume. */
   readonly copyRecords: readonly CopyRecord[];
   /** The host shuts down in order. */
   readonly isShuttingDown: boolean;
