@@ -12,6 +12,8 @@ const REJOIN_MS = 5_000;
 const SUCCESSOR_MS = 15_000;
 /** A stream reports its longest wait as its duration. It may have been open for this much longer. */
 const STREAM_MS_MAX = 4_000;
+/** A busy machine adds no more than this to a limit. */
+const MARGIN_MS_MAX = 8_000;
 
 interface Limits {
   /** Whether the clients that enter at the host fail until it returns. */
@@ -54,9 +56,14 @@ export interface Harm extends Incident {
   readonly entry: string;
 }
 
+/** A limit on a machine that is `slowness` times as slow. */
+export function allowedMs(limitMs: number, slowness: number): number {
+  return Math.min(limitMs * slowness, limitMs + MARGIN_MS_MAX);
+}
+
 /**
- * Without an outage no request may fail, or wait longer than for a dead node. `slowness` multiplies each limit, for a
- * busy machine. `interrupted` is the service whose only task the operation has replaced.
+ * Without an outage no request may fail, or wait longer than for a dead node. `interrupted` is the service whose only task
+ * the operation has replaced.
  */
 export function harmFaults(
   harms: readonly Harm[],
@@ -65,7 +72,7 @@ export function harmFaults(
   interrupted?: string,
 ): readonly Fault[] {
   const isLate = ({ service, tookMs }: Harm) =>
-    tookMs > (service === interrupted ? SUCCESSOR_MS : DEAD_NODE_MS) * slowness;
+    tookMs > allowedMs(service === interrupted ? SUCCESSOR_MS : DEAD_NODE_MS, slowness);
   const isAllowedBy = (outage: Outage, harm: Harm) =>
     mayBegin(harm, outage, slowness) && !lastsTooLong(harm, outage, slowness);
   const excess = harms
@@ -82,25 +89,26 @@ export function harmFaults(
 
 function mayBegin(harm: Harm, outage: Outage, slowness: number): boolean {
   const { isHostAway, others }: Limits = LIMITS[outage.kind];
-  const beganBy = (time: number, limitMs: number) => harm.at <= time + limitMs * slowness;
+  const beganBy = (time: number, ...limitsMs: readonly number[]) =>
+    harm.at <= limitsMs.reduce((sum, ms) => sum + allowedMs(ms, slowness), time);
   const endedBy = harm.at + harm.tookMs + openMsOf(harm);
   if (endedBy < outage.from) return false;
   if (isHostAway && harm.entry === outage.host) {
     // A host that has booted refuses clients until it has the mesh. It must not let them hang.
     const rejoinMs = harm.error === "ECONNREFUSED" ? REJOIN_MS : 0;
-    if (beganBy(outage.to, DEAD_NODE_MS + rejoinMs)) return true;
+    if (beganBy(outage.to, DEAD_NODE_MS, rejoinMs)) return true;
   }
   const lostAt = outage[others?.after ?? "from"];
   // The replacements may need a new leader first.
   if (outage.stranded.includes(harm.service))
-    return beganBy(lostAt, Math.max(REJOIN_MS, others?.ms ?? 0) + REPLACED_MS);
+    return beganBy(lostAt, Math.max(REJOIN_MS, others?.ms ?? 0), REPLACED_MS);
   if (!isHostAway && isHanging(harm)) return false;
   return others !== undefined && beganBy(lostAt, others.ms);
 }
 
 /** A load's client sends nothing else while a request hangs, so no later request would show a long outage. */
 function lastsTooLong(harm: Harm, outage: Outage, slowness: number): boolean {
-  const delayMs = DEAD_NODE_MS * slowness;
+  const delayMs = allowedMs(DEAD_NODE_MS, slowness);
   const wasLateBefore = harm.at + openMsOf(harm) + delayMs < outage.from;
   if (wasLateBefore) return true;
   // A waiting client gets no reset from an entry node that has lost the connection.
@@ -108,9 +116,9 @@ function lastsTooLong(harm: Harm, outage: Outage, slowness: number): boolean {
     LIMITS[outage.kind].isHostAway && harm.entry === outage.host && harm.at <= outage.to;
   if (hasLostEntry || isToTaskAddress(harm)) return false;
   const recoveryMs = outage.stranded.includes(harm.service)
-    ? REJOIN_MS + REPLACED_MS
-    : DEAD_NODE_MS;
-  const waitMs = Math.max(0, outage.to + recoveryMs * slowness - harm.at);
+    ? allowedMs(REJOIN_MS, slowness) + allowedMs(REPLACED_MS, slowness)
+    : delayMs;
+  const waitMs = Math.max(0, outage.to + recoveryMs - harm.at);
   // TCP doubles its pauses, so the next retransmission can take as long as the wait before it.
   return harm.tookMs > 2 * waitMs + delayMs;
 }

@@ -51,3 +51,12 @@ test("only the clients of a replaced only task may wait for its successor", () =
   for (const harm of [{ tookMs: 16_000 }, { tookMs: 9_000, service: "echo" }, RESET])
     assert.equal(faults(harm).length, 1, JSON.stringify(harm));
 });
+
+test("a busy machine excuses no stall of 25 s", () => {
+  const faults = (harm: Partial<Harm>, interrupted?: string) =>
+    harmFaults([{ ...REQUEST, ...harm }], [], 10, interrupted).length;
+  assert.deepEqual([faults({ tookMs: 10_000 }), faults({ tookMs: 12_000 })], [0, 1]);
+  assert.deepEqual([faults({ tookMs: 22_000 }, "web"), faults({ tookMs: 25_000 }, "web")], [0, 1]);
+  const outage = { kind: "host dies", host: "n2", from: 0, to: 40_000, stranded: [] } as const;
+  assert.equal(harmFaults([{ ...REQUEST, ...RESET, at: 25_000 }], [outage], 10).length, 1);
+});

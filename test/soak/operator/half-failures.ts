@@ -5,6 +5,7 @@ import type { Host } from "../../../src/lab/host.ts";
 import { until } from "../../../src/lab/until.ts";
 import { get } from "../../support/get.ts";
 import { whileCutOff } from "../../support/half-dead.ts";
+import { allowedMs } from "../checks/harm.ts";
 import { holdersOf } from "../checks/kernels.ts";
 import { askWhy } from "../checks/why.ts";
 import type { Life } from "../life.ts";
@@ -25,7 +26,7 @@ export function hangKeeper(life: Life, host: Host): Operation {
     const hung = await keeperPid();
     await life.cluster.outage("host hangs", host, async () => {
       await host.execOk(["kill", "-STOP", `${hung}`]);
-      const timeoutMs = KEEPER_REPLACED_MS * life.slowness;
+      const timeoutMs = allowedMs(KEEPER_REPLACED_MS, life.slowness);
       await until(async () => (await keeperPid()) !== hung, { what: "a new keeper", timeoutMs });
     });
     await allReady(life);

@@ -5,7 +5,7 @@ import type { Host } from "../../../src/lab/host.ts";
 import type { Service } from "../../../src/lab/process.ts";
 import { until } from "../../../src/lab/until.ts";
 import { floatingOf, isAtNodes } from "../checks/app-probes.ts";
-import { DEAD_NODE_MS } from "../checks/harm.ts";
+import { allowedMs, DEAD_NODE_MS } from "../checks/harm.ts";
 import { holdersOf } from "../checks/kernels.ts";
 import type { Life } from "../life.ts";
 import type { Operation } from "../operations.ts";
@@ -116,7 +116,7 @@ async function cutOff(life: Life, host: Host, beforeReturn?: typeof drawClient):
     await pause(CUT_MS);
     try {
       const isFloating = (address: string) => floatingAddresses(life).includes(address);
-      const restMs = Math.max(0, DEAD_NODE_MS * life.slowness - CUT_MS);
+      const restMs = Math.max(0, allowedMs(DEAD_NODE_MS, life.slowness) - CUT_MS);
       const opened = await life.checks.keepConnections(isFloating, stranded, restMs);
       await beforeReturn?.(life, host);
       return opened;
