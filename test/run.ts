@@ -98,7 +98,6 @@ const LONGEST_FIRST = [
   ".weft-lab/modules/dispatcher.test.ts",
   ".weft-lab/modules/agent.test.ts",
   "test/sim/cluster/seeds.test.ts",
-  "test/sim/explorer/pairs.test.ts",
   "test/sim/cluster/units/units.test.ts",
 ];
 /** The directory for the generated files that import a module's tests. */

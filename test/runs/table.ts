@@ -39,8 +39,12 @@ export const CI_SUITES: Readonly<Record<string, Suite>> = {
     pool: "processes",
     timeoutMs: 1_800_000,
   },
-  /** Simulations with many seeds. `make search` runs more. */
-  sim: { pattern: "test/sim/**/!(seeds).test.ts", pool: "processes", timeoutMs: 1_800_000 },
+  /** Simulations with many seeds. The longest ones are in `slow`, and `make search` runs more. */
+  sim: {
+    pattern: "test/sim/{,!(slow)/**/}!(seeds).test.ts",
+    pool: "processes",
+    timeoutMs: 1_800_000,
+  },
   netns: { pattern: "test/netns/*.test.ts", pool: "hosts", timeoutMs: 600_000 },
   /** The functions that most users need. */
   e2e: { pattern: "test/e2e/*.test.ts", pool: "hosts", timeoutMs: 600_000 },

@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { startControlLoops } from "../../../src/manager/orchestrator/control-loops.ts";
 import { EarlierVersion, PREVIOUS_RELEASE } from "../../support/earlier-version.ts";
-import { play } from "./play.ts";
-import { SHAPES } from "./shapes.ts";
+import { play } from "../explorer/play.ts";
+import { SHAPES } from "../explorer/shapes.ts";
 
 const skip = (await EarlierVersion.unavailable(PREVIOUS_RELEASE)) ?? false;
 

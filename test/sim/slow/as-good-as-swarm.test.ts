@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { DIFFERENCES } from "./differences.ts";
-import { formatOutcome, Recording } from "./outcomes.ts";
-import { CASES, type Case, nameOf } from "./sequences.ts";
-import { lossesOf } from "./verdict.ts";
-import { outcomeOnWeft } from "./weft-cluster.ts";
+import { DIFFERENCES } from "../swarm/differences.ts";
+import { formatOutcome, Recording } from "../swarm/outcomes.ts";
+import { CASES, type Case, nameOf } from "../swarm/sequences.ts";
+import { lossesOf } from "../swarm/verdict.ts";
+import { outcomeOnWeft } from "../swarm/weft-cluster.ts";
 
 const recording = new Recording();
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { exploreExits } from "./exits.ts";
+import { exploreExits } from "../explorer/exits.ts";
 
 for (const beginning of [[], ["move"]] as const) {
   test(`each exit that a waiting database prints keeps its promise, after [${beginning.join()}] and two events`, async () => {

@@ -1,0 +1,3 @@
+import { testPairs } from "../explorer/pairs.ts";
+
+testPairs(1);
