@@ -22,10 +22,13 @@ test("a missing or old HAProxy is a warning with its fix", () => {
     renderFindings(proxyFindings(facts, usesDnf));
   assert.match(shown({ program }), /^ok +proxy +HAProxy 3\.0\.11/);
   assert.match(shown({ program: { kind: "missing" } }), /^warn .*\n.*apt-get install haproxy/);
-  assert.match(shown({ program: { kind: "missing" } }, true), /dnf install haproxy/);
+  assert.match(
+    shown({ program: { kind: "missing" } }, true),
+    /dnf install haproxy, if your system has 2\.6/,
+  );
   assert.match(
     shown({ program: { kind: "too-old", version: "2.4.22" } }),
-    /^warn .*2\.4\.22 is too old.*\n.*2\.6 or newer/,
+    /^warn .*2\.4\.22 is too old.*\n.*2\.6 or newer: upgrade the system, or take a package/,
   );
 });
 

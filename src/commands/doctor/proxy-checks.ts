@@ -13,6 +13,9 @@ const NO_KEYS = warn(
   "start a manager that this node can reach",
 );
 
+/** Ubuntu 22.04, for example, has only HAProxy 2.4. */
+const OTHER_SOURCES = "upgrade the system, or take a package that HAProxy's wiki lists";
+
 export function proxyFindings(facts: ProxyFacts, usesDnf: boolean): Finding[] {
   const proxy = facts.lacksKeys ? NO_KEYS : programFinding(facts.program, usesDnf);
   const closed = firewallProblems(facts).map((found) => findingOf(found, "firewall"));
@@ -44,10 +47,13 @@ function programFinding(program: ProxyFacts["program"], usesDnf: boolean): Findi
     case "missing":
       return without(
         "HAProxy is not installed",
-        `run ${usesDnf ? "dnf" : "apt-get"} install haproxy`,
+        `run ${usesDnf ? "dnf" : "apt-get"} install haproxy, if your system has ${HAPROXY_OLDEST} or newer. Otherwise ${OTHER_SOURCES}`,
       );
     case "too-old":
-      return without(`HAProxy ${program.version} is too old`, `install ${HAPROXY_OLDEST} or newer`);
+      return without(
+        `HAProxy ${program.version} is too old`,
+        `install ${HAPROXY_OLDEST} or newer: ${OTHER_SOURCES}`,
+      );
     case "broken":
       return without(program.message, "install the package haproxy again");
   }
