@@ -1,6 +1,6 @@
 /**
  * The part "failures": a host loses its power, or loses its network and gets it back, several times, with Weft
- * and with Docker's Swarm mode, each on three hosts.
+ * and with Docker's Swarm mode, each on three managers. The host is not the leader, whose loss the part "idle" times.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { LabError } from "../../src/lab/errors.ts";
@@ -11,6 +11,7 @@ import { INTERRUPTION_WINDOW_MS } from "../../src/manager/scheduler/recent-failu
 import { harmSince } from "../control/answers.ts";
 import { Cluster, type ClusterKind } from "../control/cluster.ts";
 import { Probing } from "../control/probing.ts";
+import { leaderOf } from "../idle/election.ts";
 import type { Progress } from "../progress.ts";
 
 export const FAILURES = ["crash", "cut"] as const;
@@ -39,7 +40,7 @@ export interface FailuresReport {
 }
 
 const KINDS: readonly ClusterKind[] = ["Weft", "Docker Swarm"];
-const ROUNDS = 10;
+const ROUNDS = 5;
 const ROUNDS_QUICK = 2;
 const SERVICE = "bench";
 const PORT = 8080;
@@ -56,7 +57,7 @@ export async function benchFailures(
   const count = options.isQuick ? ROUNDS_QUICK : ROUNDS;
   const clusters: FailureResult[] = [];
   for (const kind of KINDS) {
-    progress.part(`Failures: three hosts with ${kind}`);
+    progress.part(`Failures: three managers with ${kind}`);
     await using lab = await Lab.create({ hosts: 3, clients: 1, images: ["nginx"] });
     const bench = new FailureBench(new Cluster(kind, lab.hosts), lab.client());
     await bench.form();
@@ -87,7 +88,7 @@ class FailureBench {
   }
 
   async form(): Promise<void> {
-    await this.#cluster.form();
+    await this.#cluster.form("manager");
     this.#image = await this.#cluster.imageID("nginx");
   }
 
@@ -100,6 +101,8 @@ class FailureBench {
 
   /** One round. It begins and ends with three healthy hosts and no service. */
   async round(failure: FailureKind): Promise<FailureRound> {
+    if ((await leaderOf(this.#cluster)) === this.#victim)
+      throw new LabError(`${this.#victim.name} leads, and a round needs a follower`);
     await this.#create();
     const id = (await this.#cluster.nodes()).get(this.#victim.name)?.id;
     await using probing = await Probing.start(this.#client, this.#others, PORT);
@@ -114,6 +117,8 @@ class FailureBench {
     await pause(AFTERMATH_MS);
     const harm = isAnswered ? harmSince(probing.samples(), event) : undefined;
     const surplusGoneMs = await this.#restore(failure);
+    // A manager's return can cause an election.
+    await leaderOf(this.#cluster);
     await this.#remove();
     return {
       noticedMs,

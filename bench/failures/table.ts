@@ -65,7 +65,7 @@ function tableOf({ clusters }: FailuresReport, extras: readonly "bound"[]): stri
   const notes = clusters.flatMap(({ kind, notes: own }) => own.map((note) => `${kind}: ${note}`));
   const count = clusters[0]?.rounds.crash.length ?? 0;
   return [
-    `Failures: one of three hosts, ${count} times each; the median, and the worst in brackets`,
+    `Failures: a follower among three managers, ${count} times each; the median, and the worst in brackets`,
     "",
     renderTable(columns, rows),
     ...notes,
