@@ -2,9 +2,9 @@
 
 import { defined } from "../../base/data/defined.ts";
 import { atOnce, type InParts } from "../../base/in-parts.ts";
-import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { isJob, type Node, type Service, type Task } from "../../shared/cluster/objects.ts";
 import { canaryWaitOf } from "../../shared/cluster/services/canary.ts";
+import { isHeldWithoutTasks } from "../../shared/cluster/services/hold.ts";
 import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { weightOf } from "../store/batches.ts";
 import { findCluster } from "../store/queries/finders.ts";
@@ -65,10 +65,7 @@ export function planService(snapshot: Snapshot, init: PlanServiceInit): ServiceP
 export function* planSteps(snapshot: Snapshot, init: PlanServiceInit): InParts<ServicePlan> {
   const before = snapshot.tasksOfService(init.serviceID);
   const service = snapshot.get("service", init.serviceID);
-  const hold = LABELS.hold.of(service?.spec.labels);
-  if (service === undefined || hold === "true" || (hold === "prepared" && isJob(service.spec))) {
-    return { tasks: removed(before) };
-  }
+  if (service === undefined || isHeldWithoutTasks(service.spec)) return { tasks: removed(before) };
   const deadlines = new Deadlines(init.moment, init.delays);
   const context: ServiceContext = {
     snapshot,

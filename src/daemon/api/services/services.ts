@@ -24,6 +24,7 @@ import {
 import { publishLabelWarnings } from "../../../shared/cluster/ports/publish-labels.ts";
 import { emptyHeaderWarnings } from "../../../shared/cluster/routes/header-labels.ts";
 import { httpRoutesOf, publicPortOf } from "../../../shared/cluster/routes/http-labels.ts";
+import { holdWarnings } from "../../../shared/cluster/services/hold.ts";
 import { replicaDataRemarks } from "../../../shared/cluster/volumes/replica-data.ts";
 import { twoWriterWarnings } from "../../../shared/cluster/volumes/two-writers.ts";
 import { engineNetwork, isPlaceholder } from "../engine/engine-networks.ts";
@@ -139,6 +140,7 @@ export async function postServiceUpdate(call: ApiCall): Promise<Answer> {
         ...kept.warnings,
         ...replacementWarnings(tx, before, service.spec),
         ...canaryWarnings(service),
+        ...holdWarnings(service.spec, before.spec),
         ...replicaDataRemarks(service.spec, before.spec),
       ],
     };
