@@ -137,6 +137,19 @@ test("a node that was already down holds only a replica that has left its stored
   assert.deepEqual(outcome(cluster), ["n1:1"]);
 });
 
+test("a node that was already down holds a replica that was stopped in the store", async () => {
+  await using cluster = await stayingCluster(["n1", "n2"]);
+  await deploy(cluster, "db");
+  await scale(cluster, "db", 0);
+  await cluster.changeNode("n2", { state: "down" });
+  await cluster.restart(() => markAllUnknown(cluster.store));
+  await report(cluster, "n1", written("a", 1));
+  await scale(cluster, "db", 1);
+  assert.match(outcome(cluster).join(), /^,the task waits for a report from n2/);
+  await report(cluster, "n2", written("b", 2, "a"));
+  assert.deepEqual(outcome(cluster), ["n2:1"]);
+});
+
 test("a user's choice ends the wait for a dead node, whose late report only warns", async () => {
   await using cluster = await restarted();
   await report(cluster, "n1", written("a", 1));

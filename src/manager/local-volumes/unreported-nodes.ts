@@ -6,25 +6,18 @@ import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
 import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
 import type { Exemption, Node, Task, VolumeClaim } from "../../shared/cluster/objects.ts";
 import { sameValue } from "../../shared/cluster/same-value.ts";
-import { volumeWritersAmong } from "../../shared/cluster/volumes/volume-writers.ts";
 import type { Snapshot, Transaction } from "../store/store.ts";
 import { laterNodeOf } from "./rejoined-hosts.ts";
-import { claimKeyOf, claimKeysOn } from "./volume-claims.ts";
+import { claimKeyOf, claimKeysOn, placedClaims } from "./volume-claims.ts";
 import { volumePolicyOf } from "./volume-policy.ts";
 
-/** Each start doubts the running replicas anew. A node that is down in the store may have taken one of them since. */
+/** Each start doubts all replicas anew. A node that is down in the store may have returned and taken one of them. */
 export function awaitReports(tx: Transaction): void {
-  const nodes = tx.list("node").filter(({ description }) => description !== undefined);
-  const isDown = ({ status }: Node) => status.state === "down";
-  const running = nodes
-    .filter((node) => !isDown(node))
-    .flatMap((node) => claimedOn(node, volumeWritersAmong(tx.tasksOfNode(node.id))));
-  for (const node of nodes) {
+  const replicas = placedClaims(tx).map(({ claim }) => replicaOf(claim));
+  for (const node of tx.list("node").filter(({ description }) => description !== undefined)) {
     const known = node.unreported ?? { revision: tx.revision, exemptions: [], only: [] };
-    const only =
-      isDown(node) && known.only ? [...without(known.only, running), ...running] : undefined;
-    if (only?.length === 0) continue;
-    const exemptions = without(known.exemptions, running);
+    const only = node.status.state === "down" && known.only ? replicas : undefined;
+    const exemptions = known.exemptions.filter(({ service }) => service === undefined);
     tx.put("node", {
       ...node,
       unreported: { revision: known.revision, exemptions, ...defined({ only }) },
@@ -34,9 +27,11 @@ export function awaitReports(tx: Transaction): void {
 
 /** Those of the writers that have their data on the node. */
 export function claimedOn(node: Node, writers: readonly VolumeClaim[]): readonly VolumeClaim[] {
-  return writers
-    .filter((writer) => claimKeysOn(node).has(claimKeyOf(writer)))
-    .map(({ volume, service, slot }) => ({ volume, service, slot }));
+  return writers.filter((writer) => claimKeysOn(node).has(claimKeyOf(writer))).map(replicaOf);
+}
+
+function replicaOf({ volume, service, slot }: VolumeClaim): VolumeClaim {
+  return { volume, service, slot };
 }
 
 function without<T>(all: readonly T[], others: readonly T[]): readonly T[] {
