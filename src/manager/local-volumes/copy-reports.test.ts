@@ -104,11 +104,13 @@ for (const [what, n1, n2, expected] of [
   }
 }
 
-test("a replica that its node still holds waits for a reconnecting node, and not for a dead one", async () => {
+test("a replica that its node still holds waits for a reconnecting node, and only warns of a dead one", async () => {
   await using cluster = await restarted();
   await report(cluster, "n1", written("a", 1), HELD);
   assert.match(outcome(cluster).join(), /^,the task waits for a report from n2/);
   await cluster.changeNode("n2", { state: "down" });
+  assert.match(outcome(cluster).join(), /^n1:1,.* n2 has not reported on volume data/);
+  await report(cluster, "n2");
   assert.deepEqual(outcome(cluster), ["n1:1"]);
 });
 
@@ -123,6 +125,7 @@ test("a node that was already down holds only a replica that has left its stored
     await report(cluster, "n1", written("a", 1), ...held);
   };
   await restart(HELD);
+  assert.deepEqual(outcome(cluster), ["n1:1"]);
   await scale(cluster, "db", 2);
   assert.equal(cluster.spread("db"), "n1:2");
   await scale(cluster, "db", 1);

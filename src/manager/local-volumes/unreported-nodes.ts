@@ -44,28 +44,39 @@ export function unreportedNodesFor(
   task: Task,
   volume: string,
 ): readonly Node[] {
-  const { name } = task.serviceAnnotations;
-  const isOfTask = (each: Exemption) =>
-    each.volume === volume && (each.service !== name || each.slot === task.slot);
   return snapshot.list("node").filter((node) => {
     if (node.unreported === undefined || isWaived(node, volume)) return false;
-    if (node.unreported.only?.some(isOfTask) === false) return false;
+    const { only } = node.unreported;
+    if (only && (!includes(only, task, volume) || isHeld(node, task, volume))) return false;
     if (!meetsExpressions(task.spec.placement?.constraints, node)) return false;
-    const { kind } = nodeStateOf(node);
-    if (kind === "left" || laterNodeOf(snapshot, node) !== undefined) return false;
-    // The node that holds the replica may have returned to a snapshot together with the store.
-    return node.status.state !== "down" || !node.unreported.exemptions.some(isOfTask);
+    return nodeStateOf(node).kind !== "left" && laterNodeOf(snapshot, node) === undefined;
   });
 }
 
-/** The unreported nodes for which the task waits. A dead node must not stop a nightly backup. */
+/** Whether the node is down, and the replica's own node still holds the replica. */
+function isHeld({ status, unreported }: Node, task: Task, volume: string): boolean {
+  return status.state === "down" && includes(unreported?.exemptions ?? [], task, volume);
+}
+
+/** A task follows the replicas of other services that write its volume. */
+function includes(replicas: readonly Exemption[], task: Task, volume: string): boolean {
+  const { name } = task.serviceAnnotations;
+  return replicas.some(
+    (each) => each.volume === volume && (each.service !== name || each.slot === task.slot),
+  );
+}
+
+/**
+ * The unreported nodes for which the task waits. A dead node must not stop a nightly backup, or all databases after a
+ * power cut. A snapshot of the manager and the replica's node looks like a power cut, so that replica keeps its warning.
+ */
 export function awaitedNodesFor(snapshot: Snapshot, task: Task, volume: string): readonly Node[] {
   const { labels } = task.serviceAnnotations;
   const policy = volumePolicyOf(snapshot, labels);
   if (policy === "leave") return [];
   const isEndless = policy === "stay" && !LABELS.schedule.isSet(labels);
-  return unreportedNodesFor(snapshot, task, volume).filter(
-    (node) => isEndless || nodeStateOf(node).kind === "reconnecting",
+  return unreportedNodesFor(snapshot, task, volume).filter((node) =>
+    isEndless ? !isHeld(node, task, volume) : nodeStateOf(node).kind === "reconnecting",
   );
 }
 
