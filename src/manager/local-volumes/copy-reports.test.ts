@@ -23,7 +23,7 @@ const OTHER_WRITES = "the task lacks a part of its data: volume data has other w
 
 function written(generation: string, turn: number, ...continues: string[]): CopyRecord {
   const writers = [{ service: "db", slot: 1, serviceID: "db", taskID: generation, turn }];
-  return { volume: "data", identity: "disk", generation, continues, writers };
+  return { volume: "data", identity: "copy", disk: "disk", generation, continues, writers };
 }
 
 async function connect(
@@ -80,7 +80,7 @@ for (const [what, n1, n2, expected] of [
   ["a move there and back", written("c", 3, "a", "b"), written("b", 2, "a"), ["n1:1"]],
   [
     "a move whose source was deleted",
-    { ...written("a", 1), isMissing: true },
+    { ...written("a", 1), isMissing: true, isDeleted: true },
     written("b", 2, "a"),
     ["n2:1"],
   ],
@@ -291,6 +291,30 @@ for (const [policy, expected] of [
     assert.deepEqual(outcome(cluster), ["n1:1"]);
   });
 }
+
+test("a joining host without its data disk holds the database that has written there", async () => {
+  await using cluster = await stayingCluster(["n1"]);
+  const { description: _, ...joined } = makeNode({ id: "n2", state: "unknown" });
+  await cluster.store.update((tx) => tx.put("node", joined));
+  await report(cluster, "n2", { ...written("a", 1), isMissing: true });
+  await deploy(cluster, "db");
+  assert.deepEqual(outcome(cluster), [
+    "",
+    "the task waits for its data: volume data is missing on n2",
+  ]);
+  await report(cluster, "n2", written("a", 1));
+  assert.deepEqual(outcome(cluster), ["n2:1"]);
+});
+
+test("a global service starts afresh if its volume was deleted while no manager answered", async () => {
+  await using cluster = await stayingCluster(["n1"]);
+  const writers = [{ service: "db", serviceID: "removed", taskID: "a", turn: 1 }];
+  await report(cluster, "n1", { ...written("a", 1), writers });
+  await cluster.restart(() => markAllUnknown(cluster.store));
+  await report(cluster, "n1", { ...written("a", 1), writers, isMissing: true, isDeleted: true });
+  await deploy(cluster, "db", { mode: { global: {} } });
+  assert.deepEqual(outcome(cluster), ["n1:1"]);
+});
 
 test("a global service cannot be scaled, so a constraint stops it for the restore of a volume", async () => {
   await using cluster = await stayingCluster(["n1"]);

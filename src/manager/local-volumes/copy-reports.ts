@@ -48,14 +48,7 @@ export function takeReport(
   held?: readonly VolumeWriter[],
 ): void {
   const claims = placedClaims(tx);
-  const wasAway =
-    before.description !== undefined && (held ?? before.description.runtimeProblem) !== undefined;
-  if (records !== undefined)
-    takeRecords(
-      tx,
-      before,
-      records.map((each) => withLoss(tx, before, each, wasAway)),
-    );
+  if (records !== undefined) takeRecords(tx, before, records);
   if (held !== undefined) {
     // A node of 0.6.0 has no records.
     for (const writer of records === undefined ? held : [])
@@ -84,7 +77,8 @@ function storedOf(node: Node, { volume, identity }: CopyRecord): StoredRecord | 
   return node.copyRecords?.find((each) => each.volume === volume && each.identity === identity);
 }
 
-function takeRecords(tx: Transaction, before: Node, records: readonly StoredRecord[]): void {
+function takeRecords(tx: Transaction, before: Node, reported: readonly CopyRecord[]): void {
+  const records = reported.map((each) => withLoss(tx, before, each));
   const { copyRecords: _before, movedCopies: moved, ...rest } = findNode(tx, before.id);
   const movedCopies = moved?.filter(
     ({ volume, continues }) =>
@@ -116,16 +110,8 @@ function takeRecords(tx: Transaction, before: Node, records: readonly StoredReco
   }
 }
 
-/**
- * A user who removes first the service and then the volume wants a fresh start. A copy that has vanished while its node
- * was away may lie on an unmounted disk.
- */
-function withLoss(
-  snapshot: Snapshot,
-  node: Node,
-  record: CopyRecord,
-  wasAway: boolean,
-): StoredRecord {
+/** A user who removes first the service and then the volume wants a fresh start. */
+function withLoss(snapshot: Snapshot, node: Node, record: CopyRecord): StoredRecord {
   const old = storedOf(node, record);
   if (old?.loss === "accepted" && old.generation === record.generation)
     return { ...record, loss: old.loss };
@@ -134,7 +120,9 @@ function withLoss(
   const needsIt = ({ serviceID, slot }: CopyWriter) =>
     snapshot.get("service", serviceID) !== undefined &&
     (slot === undefined || claimsOn(node).has(record.volume));
-  const isOpen = wasAway ? !isSettled(snapshot, record.volume, node) : record.writers.some(needsIt);
+  const isOpen = record.isDeleted
+    ? record.writers.some(needsIt)
+    : !isSettled(snapshot, record.volume, node);
   return isOpen ? { ...record, loss: "open" } : record;
 }
 

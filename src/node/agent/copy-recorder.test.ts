@@ -21,7 +21,7 @@ function writer(id: string, mount: Partial<Mount> = {}, labels: Labels = {}): Ta
   };
 }
 
-/** `disk.identity` is that of every volume. `start` is a daemon's start. */
+/** `disk.identity` is that of every volume, and `disk.name` that of their disk. `start` is a daemon's start. */
 function makeHost(t: TestContext) {
   const directory = mkdtempSync(join(tmpdir(), "weft-copies-"));
   const recorders: CopyRecorder[] = [];
@@ -29,9 +29,10 @@ function makeHost(t: TestContext) {
     for (const recorder of recorders) await recorder.stop();
     rmSync(directory, { recursive: true });
   });
-  const disk = { identity: "first" };
+  const disk = { identity: "first", name: "data disk" };
   const engine = {
     inspectVolume: async () => ({ ...disk, driver: "local", options: {}, labels: {} }),
+    volumeDisk: async () => disk.name,
     localVolumes: async () => ({ localVolumes: ["data"] }),
   };
   const start = async (...running: Task[]) => {
@@ -53,8 +54,8 @@ function makeHost(t: TestContext) {
     await recorder.localVolumes();
     const lines = () =>
       facts.now.copyRecords.map(
-        ({ volume, writers, isMissing }) =>
-          `${volume} ${writers.map(({ taskID }) => taskID).join()}${isMissing ? " missing" : ""}`,
+        ({ volume, writers, isMissing, isDeleted }) =>
+          `${volume} ${writers.map(({ taskID }) => taskID).join()}${isDeleted ? " deleted" : isMissing ? " missing" : ""}`,
       );
     return { recorder, facts, lines };
   };
@@ -64,13 +65,24 @@ function makeHost(t: TestContext) {
 test("a record outlives its daemon, and returns with its disk", async (t) => {
   const { disk, start } = makeHost(t);
   await (await start()).recorder.record(writer("t1"));
-  disk.identity = "second";
+  Object.assign(disk, { identity: "second", name: "system disk" });
   const { recorder, lines } = await start();
   assert.deepEqual(lines(), ["data t1 missing"]);
   await recorder.record(writer("t2"));
-  disk.identity = "first";
+  Object.assign(disk, { identity: "first", name: "data disk" });
   await recorder.localVolumes();
   assert.deepEqual(lines(), ["data t2 missing", "data t1"]);
+});
+
+test("a copy that is missing on its own disk stays deleted while that disk is away", async (t) => {
+  const { disk, start } = makeHost(t);
+  await (await start()).recorder.record(writer("t1"));
+  disk.identity = "second";
+  const { recorder, lines } = await start();
+  assert.deepEqual(lines(), ["data t1 deleted"]);
+  disk.name = "system disk";
+  await recorder.localVolumes();
+  assert.deepEqual(lines(), ["data t1 deleted"]);
 });
 
 test("a running task of 0.6.0 is recorded once", async (t) => {

@@ -1,14 +1,14 @@
 /** Records who writes each local volume of this host. Like the volumes, the file outlives the node's membership. */
 import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
-import { present } from "../../base/data/defined.ts";
 import { type FileFormat, formatFields, readFormatted } from "../../base/disk/file-format.ts";
 import { readIfPresent, replaceFile } from "../../base/disk/files.ts";
 import { Reconciler } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import { type Random, randomBelow } from "../../base/random.ts";
 import type { CopyRecord, Task } from "../../shared/cluster/objects.ts";
-import { withWriter } from "../../shared/cluster/volumes/copy-records.ts";
+import { sameValue } from "../../shared/cluster/same-value.ts";
+import { asMissing, withWriter } from "../../shared/cluster/volumes/copy-records.ts";
 import { recordedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
 import { decodeCopyRecords } from "../../shared/protocol/wire/objects.ts";
 import type { Engine, VolumeNames } from "../engine/engine.ts";
@@ -22,7 +22,7 @@ const RETRY_MS = 30_000;
 
 export interface CopyRecorderComponents {
   readonly facts: FactsOf<"CopyRecorder">;
-  readonly engine: Pick<Engine, "inspectVolume" | "localVolumes">;
+  readonly engine: Pick<Engine, "inspectVolume" | "localVolumes" | "volumeDisk">;
   readonly nodeID: string;
   readonly hostname: string;
   readonly clock: Clock;
@@ -78,8 +78,9 @@ export class CopyRecorder {
     for (const volume of recordedVolumesOf(task, { nodeID, hostname, platform })) {
       const { identity } = (await engine.inspectVolume(volume)) ?? {};
       if (identity === undefined) continue;
+      const disk = await engine.volumeDisk();
       const generation = randomBelow(random, Number.MAX_SAFE_INTEGER).toString(36);
-      this.#set(withWriter(this.#records, task, { volume, identity, generation }));
+      this.#set(withWriter(this.#records, task, { volume, identity, disk, generation }));
       await this.#file.idle();
     }
     for (const volume of task.sentVolumes ?? []) {
@@ -98,12 +99,12 @@ export class CopyRecorder {
     const names = await engine.localVolumes();
     const checked = new Map<CopyRecord, CopyRecord>();
     for (const record of before) {
-      const { isMissing: _before, ...rest } = record;
+      const { isMissing: _wasMissing, isDeleted: _wasDeleted, ...rest } = record;
       const isMissing =
         names.localVolumes?.includes(rest.volume) !== true ||
         (await engine.inspectVolume(rest.volume))?.identity !== rest.identity;
-      if (isMissing !== (record.isMissing === true))
-        checked.set(record, { ...rest, ...present({ isMissing }) });
+      const next = isMissing ? asMissing(record, await engine.volumeDisk()) : rest;
+      if (!sameValue(next, record)) checked.set(record, next);
     }
     if (checked.size > 0) this.#set(this.#records.map((each) => checked.get(each) ?? each));
     return names;

@@ -217,6 +217,8 @@ export interface Engine {
   hasOtherPlugins(): Promise<boolean>;
   /** The sorted names of the volumes that only this host has, without anonymous ones. */
   localVolumes(): Promise<VolumeNames>;
+  /** The identity of the directory with all volumes. It differs while their disk is not mounted. */
+  volumeDisk(): Promise<string>;
   /** Undefined if no volume has this name. */
   inspectVolume(name: string): Promise<EngineVolume | undefined>;
   /** The file systems with images, containers and volumes. Known after `describe`, and also while the Engine is away. */

@@ -57,9 +57,10 @@ export class Disasters {
   }
 
   #unmount(name: string, id: string): void {
-    const { volumes } = this.#cluster.hosts;
+    const { volumes, withoutDataDisk } = this.#cluster.hosts;
     this.unmounted.set(name, need(volumes.get(id)));
     volumes.delete(id);
+    withoutDataDisk.add(id);
   }
 
   /** The host loses its identity without leaving, and joins under its name. */
@@ -81,6 +82,7 @@ export class Disasters {
 
   #mount(name: string, id: string): void {
     this.#cluster.hosts.volumes.set(id, need(this.unmounted.get(name)));
+    this.#cluster.hosts.withoutDataDisk.delete(id);
     this.unmounted.delete(name);
   }
 

@@ -15,7 +15,7 @@ import {
   type TaskState,
 } from "../../../src/shared/cluster/objects.ts";
 import { isWanted } from "../../../src/shared/cluster/tasks/task-lifecycle.ts";
-import { withWriter } from "../../../src/shared/cluster/volumes/copy-records.ts";
+import { asMissing, withWriter } from "../../../src/shared/cluster/volumes/copy-records.ts";
 import { followedVolumesOf } from "../../../src/shared/cluster/volumes/local-volumes.ts";
 import { DATA } from "./shapes.ts";
 
@@ -46,6 +46,7 @@ export class Hosts {
   readonly volumes = new Map<string, Set<number>>();
   /** The time at which each rebooting host is back. */
   readonly reboots = new Map<string, number>();
+  readonly withoutDataDisk = new Set<string>();
   /** Each node's records of its copies. A copy's identity is its place among `#copies`. */
   readonly records = new Map<string, readonly CopyRecord[]>();
   readonly #copies: Set<number>[] = [];
@@ -78,10 +79,14 @@ export class Hosts {
   }
 
   recordsOf(id: string): readonly CopyRecord[] {
-    return (this.records.get(id) ?? []).map(({ isMissing: _before, ...record }) => ({
-      ...record,
-      ...present({ isMissing: record.identity !== this.#identityOn(id) }),
-    }));
+    return (this.records.get(id) ?? []).map((record) => {
+      const { isMissing: _wasMissing, isDeleted: _wasDeleted, ...rest } = record;
+      return rest.identity === this.#identityOn(id) ? rest : asMissing(record, this.#diskOn(id));
+    });
+  }
+
+  #diskOn(id: string): string {
+    return this.withoutDataDisk.has(id) ? "system" : "data";
   }
 
   #identityOn(id: string): string {
@@ -142,7 +147,12 @@ export class Hosts {
       this.change(tx, nodeID, {});
     }
     if (state === "starting" && followedVolumesOf(task).some(({ isWritten }) => isWritten)) {
-      const copy = { volume: DATA.source, identity: this.#identityOn(nodeID), generation: id };
+      const copy = {
+        volume: DATA.source,
+        identity: this.#identityOn(nodeID),
+        disk: this.#diskOn(nodeID),
+        generation: id,
+      };
       this.records.set(nodeID, withWriter(this.recordsOf(nodeID), task, copy));
       this.change(tx, nodeID, {});
     }

@@ -37,12 +37,18 @@ export class SiteHost {
   /** The data disk, while the host runs without it. */
   unmounted: DataDisk | undefined;
   snapshot: { readonly putStateBack: () => void; readonly disk: DataDisk } | undefined;
-  readonly emptyDisk: DataDisk;
+  readonly emptyDisk: DataDisk = {
+    rows: new Set(),
+    putBack: () => {
+      this.rows = new Set();
+      this.node.engine.replaceDataRoot();
+      this.node.engine.losePower();
+    },
+  };
 
   constructor(node: SimNode) {
     this.node = node;
     this.name = node.name;
-    this.emptyDisk = this.saveDisk();
   }
 
   /** The database's programs. The other ones belong to `weft volume move`. */

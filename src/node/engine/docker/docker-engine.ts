@@ -61,7 +61,7 @@ import { descriptionOf, loadedPluginsOf } from "./engine-description.ts";
 import { dataDirectoriesOf, disksOf } from "./engine-disks.ts";
 import { EngineImages } from "./engine-images.ts";
 import { containerRootOf, type EngineSettings, settingsOf } from "./engine-settings.ts";
-import { inspectVolume, localVolumesOf } from "./engine-volumes.ts";
+import { inspectVolume, localVolumesOf, volumeDiskOf } from "./engine-volumes.ts";
 import { hostGatewayOf } from "./host-gateway.ts";
 import { isHostsPath, needsHostGateway, needsHostsFile } from "./hosts-file.ts";
 import { HostsFiles } from "./hosts-files.ts";
@@ -196,6 +196,10 @@ export class DockerEngine implements Engine {
 
   async localVolumes(): Promise<VolumeNames> {
     return localVolumesOf(await this.#client.call("GET", "/volumes"));
+  }
+
+  async volumeDisk(): Promise<string> {
+    return volumeDiskOf((await this.#settings()).dataRoot);
   }
 
   inspectVolume(name: string): Promise<EngineVolume | undefined> {

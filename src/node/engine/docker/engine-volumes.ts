@@ -1,7 +1,7 @@
 /** The Engine's named volumes that only this host has. */
 
 import { stat } from "node:fs/promises";
-import { dirname } from "node:path";
+import { dirname, join } from "node:path";
 import { present } from "../../../base/data/defined.ts";
 import { NotFoundError } from "../../../base/errors.ts";
 import { isShared } from "../../../shared/cluster/tasks/failover.ts";
@@ -35,13 +35,14 @@ const decodeVolume = decoder(
   object({ Driver: text, Options: labels, Labels: labels, Mountpoint: text }),
 );
 
-/**
- * Before 23.0, the Engine's `CreatedAt` changes with the volume's files (moby/moby#38274). The directory above the data
- * stays as it is. All copies look alike to a daemon that cannot see it.
- */
-async function identityOf(mountpoint: string): Promise<string> {
-  const found = await stat(dirname(mountpoint), { bigint: true }).catch(() => undefined);
+/** All directories look alike to a daemon that cannot see them. */
+async function identityOf(directory: string): Promise<string> {
+  const found = await stat(directory, { bigint: true }).catch(() => undefined);
   return found === undefined ? "" : `${found.ino.toString(36)}-${found.birthtimeMs.toString(36)}`;
+}
+
+export function volumeDiskOf(dataRoot: string): Promise<string> {
+  return identityOf(join(dataRoot, "volumes"));
 }
 
 export async function inspectVolume(
@@ -57,7 +58,8 @@ export async function inspectVolume(
       Volumes: [{ Name: name, Driver, Options }],
     });
     const isOnDisk = localVolumes?.length === 1 && memoryVolumes === undefined;
-    return isOnDisk ? { ...volume, identity: await identityOf(Mountpoint) } : volume;
+    // Before 23.0, `CreatedAt` changes with the volume's files (moby/moby#38274). The directory above the data stays.
+    return isOnDisk ? { ...volume, identity: await identityOf(dirname(Mountpoint)) } : volume;
   } catch (error) {
     if (error instanceof NotFoundError) return undefined;
     throw error;

@@ -82,6 +82,8 @@ export class FakeEngine implements Engine {
   /** The identity of each volume, by its name. */
   #volumes = new Map<string, string>();
   #volumesMade = 0;
+  #disk = 0;
+  #disksMade = 0;
   resources: EngineDescription["resources"] = { nanoCPUs: 2_000_000_000, memoryBytes: 2 ** 31 };
   /** The managed plugins. Tests replace the list. */
   plugins: EngineDescription["engine"]["plugins"] = [];
@@ -131,6 +133,11 @@ export class FakeEngine implements Engine {
   async localVolumes(): Promise<VolumeNames> {
     this.#check();
     return { localVolumes: [...this.#volumes.keys()].sort() };
+  }
+
+  async volumeDisk(): Promise<string> {
+    this.#check();
+    return `disk-${this.#disk}`;
   }
 
   async inspectVolume(name: string): Promise<EngineVolume | undefined> {
@@ -342,13 +349,22 @@ export class FakeEngine implements Engine {
 
   /** Returns the function that gives a stopped Engine its present volumes and containers back. */
   saveDataRoot(): () => void {
-    const volumes = structuredClone(this.#volumes);
+    const [volumes, disk] = [structuredClone(this.#volumes), this.#disk];
     const containers = Array.from(this.containers.values(), (each) => ({ ...each }));
     return () => {
       this.#volumes = structuredClone(volumes);
+      this.#disk = disk;
       this.containers.clear();
       for (const each of containers) this.containers.set(each.state.containerID, { ...each });
     };
+  }
+
+  /** Gives a stopped Engine an empty data root on another disk. */
+  replaceDataRoot(): void {
+    this.#disksMade += 1;
+    this.#disk = this.#disksMade;
+    this.#volumes.clear();
+    this.containers.clear();
   }
 
   /** The task's program ends by itself. */

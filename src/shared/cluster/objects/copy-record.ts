@@ -4,6 +4,8 @@ export interface CopyRecord {
   readonly volume: string;
   /** Differs for a volume that was created again, or that lies on another disk. */
   readonly identity: string;
+  /** The identity of the Engine's directory for all volumes, at the last writer's start. */
+  readonly disk: string;
   /** Random, and new with each writer's start. */
   readonly generation: string;
   /** The generations of other copies whose data a move has brought here. */
@@ -13,6 +15,8 @@ export interface CopyRecord {
   /** A move has read this generation, so any other copy may continue it. */
   readonly isSent?: true;
   readonly isMissing?: true;
+  /** The copy was missing while its disk was there. Any other missing copy may return with its disk. */
+  readonly isDeleted?: true;
 }
 
 export interface CopyWriter {

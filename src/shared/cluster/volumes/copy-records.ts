@@ -1,5 +1,5 @@
 /** Updates and compares the records of copies. Pure. */
-import { defined } from "../../../base/data/defined.ts";
+import { defined, present } from "../../../base/data/defined.ts";
 import type { CopyRecord, CopyWriter, Task } from "../objects.ts";
 
 /** The slot in a job's claim and record. Those of replicas begin with 1. */
@@ -33,11 +33,16 @@ export function isSameWriter(a: Pick<CopyWriter, "service" | "slot">, b: typeof 
   return a.service === b.service && a.slot === b.slot;
 }
 
+/** The record of a copy that the Engine lacks while it uses this disk. */
+export function asMissing(record: CopyRecord, disk: string): CopyRecord {
+  return { ...record, isMissing: true, ...present({ isDeleted: record.disk === disk }) };
+}
+
 /** A node's records when the task starts to write the copy. The changed one comes last. */
 export function withWriter(
   records: readonly CopyRecord[],
   task: Task,
-  copy: Pick<CopyRecord, "volume" | "identity" | "generation">,
+  copy: Pick<CopyRecord, "volume" | "identity" | "disk" | "generation">,
 ): readonly CopyRecord[] {
   const isOfVolume = ({ volume }: { readonly volume: string }) => volume === copy.volume;
   const old = records.find((each) => isOfVolume(each) && each.identity === copy.identity);
@@ -51,7 +56,7 @@ export function withWriter(
   return [
     ...records
       .filter((each) => each !== old)
-      .map((each): CopyRecord => (isOfVolume(each) ? { ...each, isMissing: true } : each)),
+      .map((each) => (isOfVolume(each) ? asMissing(each, copy.disk) : each)),
     { ...copy, continues: continues.slice(-HISTORY_MAX), writers: writers.slice(-HISTORY_MAX) },
   ];
 }

@@ -133,6 +133,7 @@ const copyRecords = v.array(
   v.object({
     volume: text,
     identity: text,
+    disk: text,
     generation: text,
     continues: texts,
     writers: v.array(
@@ -146,6 +147,7 @@ const copyRecords = v.array(
     ),
     isSent: v.exactOptional(v.literal(true)),
     isMissing: v.exactOptional(v.literal(true)),
+    isDeleted: v.exactOptional(v.literal(true)),
   }),
 );
 
