@@ -327,3 +327,14 @@ test("a global service cannot be scaled, so a constraint stops it for the restor
   const { causes } = diagnoser(snapshot, 0)(snapshot.get("service", "db") ?? assert.fail());
   assert.match(causes.map(({ fix }) => fix).join(), /constraint node.hostname!=n1 /);
 });
+
+test("a global service whose volume is missing on two nodes has the exits for both", async () => {
+  await using cluster = await stayingCluster(["n1", "n2"]);
+  const writers = [{ service: "db", serviceID: "db", taskID: "a", turn: 1 }];
+  for (const id of ["n1", "n2"])
+    await report(cluster, id, { ...written(id, 1), writers, isMissing: true });
+  await deploy(cluster, "db", { mode: { global: {} } });
+  const snapshot = cluster.store.view();
+  const { causes } = diagnoser(snapshot, 0)(snapshot.get("service", "db") ?? assert.fail());
+  assert.match(causes.map(({ fix }) => fix).join(), /forget data n1.*forget data n2/);
+});

@@ -23,6 +23,9 @@ import { isGlobal, isMeantForNoNode, nodeOf, type Subject } from "../subject.ts"
 import { namesOf, nodeName } from "../words.ts";
 import { closedCopyFix } from "./volume-causes.ts";
 
+/** A fix has the exits for this many copies. The next one names the others. */
+const CLOSED_COPIES_MAX = 3;
+
 interface Refusal {
   readonly node: Node;
   readonly obstacle: Obstacle;
@@ -136,13 +139,16 @@ function explained(
     .map((node) => ({ fix: returnOrRemovalFix(node) }));
   const atData = refusals.filter(({ node }) => dataNodes.some(({ id }) => id === node.id));
   const nearest = nearestNode(atData.length + departed.length > 0 ? atData : refusals);
-  // A partial copy shows where the user wants the task.
+  // A partial copy shows where the user wants the task. Each copy of a global service has its own data, and its own exits.
+  const closed = worded.filter(
+    ({ obstacle }) =>
+      obstacle.kind === "unusable-copy" &&
+      (obstacle.state === "partial" || isGlobal(subject.service)),
+  );
   const advised = [
     ...(nearest === undefined ? departed : []),
     ...worded.filter(({ node }) => node === nearest),
-    ...worded.filter(
-      ({ obstacle }) => obstacle.kind === "unusable-copy" && obstacle.state === "partial",
-    ),
+    ...closed.slice(0, CLOSED_COPIES_MAX),
   ];
   const reasons = Array.from(
     Map.groupBy(worded, ({ reason }) => reason),
