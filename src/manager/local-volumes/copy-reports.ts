@@ -92,7 +92,8 @@ function takeRecords(tx: Transaction, before: Node, reported: readonly CopyRecor
     if (record === undefined || record.loss === "accepted") continue;
     const old = storedOf(before, record);
     const isBack = old?.isMissing === true && record.isMissing !== true;
-    if (record.generation === old?.generation && !isBack) continue;
+    const isSame = record.generation === old?.generation && record.isSent === old.isSent;
+    if (isSame && !isBack) continue;
     // The claims follow the store's own tasks anyway.
     const isKnown = ({ taskID }: CopyWriter) =>
       old?.writers.some((each) => each.taskID === taskID) ||
@@ -101,12 +102,20 @@ function takeRecords(tx: Transaction, before: Node, reported: readonly CopyRecor
     // The turns of a joining host may come from another cluster.
     const knownTurn = before.description === undefined ? Number.POSITIVE_INFINITY : lastTurnOf(old);
     takeWrites(tx, node, { ...record, writers }, knownTurn);
-    // The host has returned to a snapshot, so the source of a move may have more.
-    for (const other of lastTurnOf(record) < lastTurnOf(old) ? tx.list("node") : []) {
-      const source = markOf(tx, volume, other)?.state === "stale" && recordOn(other, volume);
-      if (source && !source.isMissing) takeWrites(tx, other, source, lastTurnOf(record));
-    }
+    // The host has returned to a snapshot, or the store lacks a move from here.
+    if (lastTurnOf(record) < lastTurnOf(old) || (record.isSent && before.unreported))
+      doubtStaleCopies(tx, volume, node);
     supersedeOlderCopies(tx, volume, node);
+  }
+}
+
+/** A stale copy may have more than the claimed one. It counts as diverged, unless a record proves that it is older. */
+function doubtStaleCopies(tx: Transaction, volume: string, home: Node): void {
+  for (const node of tx.list("node")) {
+    if (markOf(tx, volume, node)?.state !== "stale" || hasVolume(node, volume) === false) continue;
+    const isLaterThan = (other: Node | undefined) =>
+      lastTurnOf(recordOn(node, volume)) > lastTurnOf(recordOn(other, volume));
+    for (const claim of claimsOn(home).get(volume) ?? []) takeWrite(tx, node, claim, isLaterThan);
   }
 }
 

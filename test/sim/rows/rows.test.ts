@@ -18,6 +18,8 @@ const MISTAKES = {
   "a manager from a snapshot": `stay replicated ${ON_N2} snapshot move:n3 revert:n1`,
   "a worker's record that is older than its disk": `stay replicated ${ON_N2} snapshot move:n3 move:n2 revert-state:n2`,
   "a manager's record that is older than its disk": `stay replicated ${ON_N2} move:n1 snapshot move:n2 move:n1 revert-state:n1`,
+  "a move back that only its source has recorded":
+    "stay replicated deploy move:n2 snapshot move:n1 revert-state:n1",
   "a backup in which the newer copy's node is down": `stay replicated ${ON_N2} off:n3 backup start:n3 move:n3 off:n3 restore wait start:n3`,
   "a backup that is older than the service": `stay replicated backup ${ON_N2} restore-deploy wait start:n2`,
   "a drain beside an unreported node": `leave replicated backup ${ON_N2} restore-deploy wait drain:n1 activate:n1 drain:n3`,
