@@ -36,6 +36,8 @@ export interface LeaderComponents {
   /** This manager's own node. */
   readonly nodeID: string;
   readonly others: OtherManagers;
+  /** Most of several managers have chosen this one, so its store has their last changes. */
+  readonly isElected: boolean;
   /** The store in etcd. Undefined on the only manager. */
   readonly replicated: () => ReplicatedStore | undefined;
   /** Whether the store is in etcd, or is being copied there. */
@@ -117,7 +119,7 @@ export class LeaderRole implements Startable {
 
   async start(): Promise<void> {
     this.#loops = startControlLoops({ ...this.#components, hostRoutes: readHostRoutes });
-    await this.dispatcher.start({ isElected: this.#components.replicated() !== undefined });
+    await this.dispatcher.start({ isElected: this.#components.isElected });
     await this.gossipKeys.start();
     this.tunnelKeys.start();
     this.rootRotator.start();

@@ -105,12 +105,15 @@ export class ManagerRole implements Startable {
   /** Resolved and replaced each time this manager begins to lead. */
   #whenLeading = Promise.withResolvers<void>();
   #phase: ManagerPhase<Opened, LeaderRole> = { kind: "opening" };
+  /** Set from `--force-new-cluster` until this manager leads. Its store may lack the others' last changes. */
+  #isForced: boolean;
   #expectedOpenAt: number | undefined;
   #unsubscribe = () => {};
 
   constructor(components: ManagerComponents, init: ManagerInit) {
     this.#components = components;
     this.#init = init;
+    this.#isForced = init.isAlone === true;
     this.#store = new ManagerStore(components, init, {
       onOpen: (store) => {
         this.#open(store);
@@ -369,6 +372,7 @@ export class ManagerRole implements Startable {
       keys: this.keys,
       others: this.#others,
       nodeID: this.#init.certificates.identity.nodeID,
+      isElected: this.#store.replicated !== undefined && !this.#isForced,
       replicated: () => this.#store.replicated,
       usesEtcd: () => this.#store.usesEtcd,
       onAlone: () => void this.#shrink(),
@@ -377,6 +381,7 @@ export class ManagerRole implements Startable {
     });
     try {
       await leader.start();
+      this.#isForced = false;
     } catch (error) {
       await leader.stop();
       throw error;

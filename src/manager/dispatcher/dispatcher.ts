@@ -174,8 +174,8 @@ export class Dispatcher implements Startable {
   }
 
   /**
-   * After an election the stored states are recent, and hold while the nodes reconnect. The only manager may have been off
-   * for long, so it marks all nodes `unknown`.
+   * After an election the stored states are recent, and hold while the nodes reconnect. The only manager, or a forced
+   * one, may have been off for long, so it marks all nodes `unknown`.
    */
   async start({ isElected = false } = {}): Promise<void> {
     // Comes first. Any write starts a pass, which would otherwise expect no confirmations and release every stopping task.

@@ -270,7 +270,7 @@ export interface Node extends ObjectMeta {
   /** The last reported records. They lie outside the description, which a leader of 0.6.0 stores without them. */
   readonly copyRecords?: readonly StoredRecord[];
   readonly movedCopies?: readonly MovedCopy[];
-  /** Set from the start of the only manager, at this revision, until the node's next session. */
+  /** Set from the start of the only manager or a forced cluster, at this revision, until the node's next session. */
   readonly unreported?: {
     readonly revision: number;
     readonly exemptions: readonly Exemption[];
