@@ -41,33 +41,32 @@ export async function judge(site: Site): Promise<void> {
   }
 }
 
-/** Resolves with the number of replicas that the user wants. */
-export async function noteReplicas(site: Site): Promise<number> {
-  const replicas = (await site.services()).map(({ Mode }) => Mode.Replicated?.Replicas ?? 0);
-  const wanted = Math.max(0, ...replicas);
+/** Resolves with whether the user wants a database to run. */
+export async function noteReplicas(site: Site): Promise<boolean> {
+  const modes = (await site.services()).map(({ Mode }) => Mode);
+  const wanted = Math.max(0, ...modes.map(({ Replicated }) => Replicated?.Replicas ?? 1));
   const running = site.hosts.flatMap(({ databases }) => databases).length;
   site.hasGrown = wanted > 1 || (site.hasGrown && running > 1);
   if (wanted < 2) site.giveUp((row) => row.isOfAddedReplica);
-  return wanted;
+  return wanted > 0;
 }
 
 async function breach(site: Site): Promise<string | undefined> {
-  const isWanted = (await noteReplicas(site)) > 0;
+  const isWanted = await noteReplicas(site);
   const serving = await servingHosts(site);
+  if (serving.length === 0 && !isWanted) return undefined;
   const { Services, Nodes } = await site.ask<WhyAnswer>("GET", "/weft/why");
   const problems = Services.flatMap(({ Causes }) => Causes.map((it) => `${it.Problem}. ${it.Fix}`));
   const why = problems.join(" | ") || "no problem";
-  // No client gets a wrong answer then, and the obstacle need not be the volume.
-  if (serving.length === 0) {
-    const namesHolder = Nodes.some(({ Hostname }) => site.host(Hostname).rows.size > 0);
-    const isSilent = isWanted && site.owed.size > 0 && problems.length === 0 && !namesHolder;
-    return isSilent ? "silent wait: no copy serves" : undefined;
-  }
-  const named = new Set(
-    problems
+  const named = new Set([
+    ...problems
       .filter((text) => text.includes(VOLUME))
       .flatMap((text) => text.match(/\bn\d\b/g) ?? []),
-  );
+    // A manager cannot see the tasks of a node without its daemon.
+    ...(serving.length === 0 ? Nodes.map(({ Hostname }) => Hostname) : []),
+  ]);
+  if (serving.length === 0 && site.owed.size > 0 && problems.length + named.size === 0)
+    return "silent wait: no copy serves";
   const holdersOf = (row: Row) => site.hosts.filter((host) => host.has(row));
   // Each host of a global service has a database of its own.
   const isAskedFor = (row: Row) =>
@@ -79,7 +78,8 @@ async function breach(site: Site): Promise<string | undefined> {
       !holdersOf(row).some(({ name }) => named.has(name)),
   );
   if (hidden.length === 0) return undefined;
-  return `hidden rows: the database on ${namesOf(serving)} lacks ${hidden.length} of ${site.owed.size} rows, which are on ${namesOf(hidden.flatMap(holdersOf))}. 'weft why' says: ${why}`;
+  const kind = serving.length === 0 ? "unnamed rows" : "hidden rows";
+  return `${kind}: the database on ${namesOf(serving)} lacks ${hidden.length} of ${site.owed.size} rows, which are on ${namesOf(hidden.flatMap(holdersOf))}. 'weft why' says: ${why}`;
 }
 
 /** The hosts whose database runs, and is wanted in `docker service ps`. */
