@@ -14,6 +14,8 @@ export interface Action {
     | "move"
     | "snapshot"
     | "restore"
+    | "repair"
+    | "managers"
     | "choice"
     | "rejoin";
   /** The action concerns one host, and its step names it, as in `drain:n2`. */

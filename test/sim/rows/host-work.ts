@@ -14,8 +14,12 @@ const OFF_MS = 5_000;
 const START_MS_MAX = 60_000;
 
 export const HOST_WORK: Actions = {
-  off: onHost("outage", 2, isRunningWorker, async (_, { node }) => node.powerOff()),
-  "stop-weft": onHost("outage", 1, isRunningWorker, (_, { node }) => node.stopDaemon()),
+  off: onHost("outage", 2, mayStop, async (_, { node }) => node.powerOff()),
+  "shut-down": onHost("outage", 1, mayStop, async (_, { node }) => {
+    await node.stopDaemon({ isHostStopping: true });
+    node.powerOff();
+  }),
+  "stop-weft": onHost("outage", 1, mayStop, (_, { node }) => node.stopDaemon()),
   start: {
     weight: 4,
     isOnHost: true,
@@ -50,7 +54,7 @@ export const HOST_WORK: Actions = {
   "revert-state": onHost("snapshot", 2, hasSnapshot, (site, host) =>
     whileOff(site, host, () => host.snapshot?.putStateBack()),
   ),
-  backup: { weight: 1, topic: "restore", run: backUp },
+  backup: { weight: 1, topic: "restore", isPossible: (site) => !site.areAllManagers, run: backUp },
   restore: { weight: 1.5, topic: "restore", isPossible: canRestore, run: restore },
   /** The manual's steps, up to the start of the workers. */
   "restore-deploy": {
@@ -59,7 +63,7 @@ export const HOST_WORK: Actions = {
     isPossible: canRestore,
     async run(site) {
       for (const host of site.hosts)
-        if (isRunningWorker(site, host) && host.databases.length > 0) await host.node.stopDaemon();
+        if (mayStop(site, host) && host.databases.length > 0) await host.node.stopDaemon();
       await restore(site);
       await deploy(site);
     },
@@ -67,7 +71,7 @@ export const HOST_WORK: Actions = {
   replace: onHost(
     "rejoin",
     1,
-    (site, host) => host !== site.manager,
+    (site, host) => host !== site.manager && !site.areAllManagers,
     async (site, host) => {
       await removeNode(site.cluster, site.random, host.node.nodeID);
       site.giveUpCopy(host);
@@ -75,7 +79,7 @@ export const HOST_WORK: Actions = {
       await join(site.cluster, site.random, host.node, "Worker");
     },
   ),
-  rebuild: { weight: 1, topic: "rejoin", isPossible: isWhole, run: rebuild },
+  rebuild: { weight: 1, topic: "rejoin", isPossible: allRun, run: rebuild },
 };
 
 function onHost(
@@ -91,16 +95,21 @@ function isRunning(_: Site, { node }: SiteHost): boolean {
   return node.daemon !== undefined;
 }
 
-function isRunningWorker(site: Site, host: SiteHost): boolean {
-  return host !== site.manager && isRunning(site, host);
+/** The operator's manager keeps running, and keeps its quorum. */
+function mayStop(site: Site, host: SiteHost): boolean {
+  return host !== site.manager && (site.areAllManagers ? allRun(site) : isRunning(site, host));
 }
 
 function isMounted(_: Site, { unmounted }: SiteHost): boolean {
   return unmounted === undefined;
 }
 
+export function allRun(site: Site): boolean {
+  return site.hosts.every((host) => isRunning(site, host));
+}
+
 function isWhole(site: Site): boolean {
-  return site.hosts.every((host) => isRunning(site, host) && isMounted(site, host));
+  return allRun(site) && site.hosts.every((host) => isMounted(site, host));
 }
 
 function hasUnusedCopy(_: Site, { node: { host, engine } }: SiteHost): boolean {
@@ -109,14 +118,15 @@ function hasUnusedCopy(_: Site, { node: { host, engine } }: SiteHost): boolean {
 
 /** A host that loses its state while its disk is away keeps no trace of its rows, so the operator mounts the disk first. */
 function hasSnapshot(site: Site, host: SiteHost): boolean {
-  return host.snapshot !== undefined && isMounted(site, host);
+  const hasQuorum = !site.areAllManagers || allRun(site);
+  return host.snapshot !== undefined && isMounted(site, host) && hasQuorum;
 }
 
 function canRestore(site: Site): boolean {
   return site.backup !== undefined && isMounted(site, site.manager);
 }
 
-async function start({ cluster }: Site, { node }: SiteHost): Promise<void> {
+export async function start({ cluster }: Site, { node }: SiteHost): Promise<void> {
   node.powerOn();
   node.startDaemon();
   const problem = await cluster.until(START_MS_MAX, () =>
@@ -125,7 +135,7 @@ async function start({ cluster }: Site, { node }: SiteHost): Promise<void> {
   if (problem !== undefined) throw new Violation(problem);
 }
 
-async function whileOff(site: Site, host: SiteHost, work: () => unknown): Promise<void> {
+export async function whileOff(site: Site, host: SiteHost, work: () => unknown): Promise<void> {
   host.node.powerOff();
   await site.cluster.world.sleep(OFF_MS);
   await work();
@@ -187,8 +197,7 @@ function removeState({ node }: SiteHost, kept: readonly string[] = []): void {
 
 /** `weft reset --force`. The host becomes another node, so the operator discards the snapshots and the backup. */
 function reset(site: Site, host: SiteHost): Promise<void> {
-  site.backup = undefined;
-  for (const each of site.hosts) each.snapshot = undefined;
+  site.discardSaves();
   return whileOff(site, host, () => removeState(host));
 }
 
@@ -196,6 +205,7 @@ function reset(site: Site, host: SiteHost): Promise<void> {
 async function rebuild(site: Site): Promise<void> {
   const { cluster, random, hosts, manager } = site;
   await Promise.all(hosts.map((host) => reset(site, host)));
+  site.areAllManagers = false;
   const AdvertiseAddr = manager.node.host.address;
   await site.ask("POST", "/swarm/init", { ListenAddr: LISTEN_ADDR, AdvertiseAddr });
   await choosePolicy(site);

@@ -10,6 +10,7 @@ import type { Action, Actions } from "./action.ts";
 import { COMMANDS, choosePolicy } from "./commands.ts";
 import { HOST_WORK } from "./host-work.ts";
 import { judge, keepWriting, noteReplicas } from "./judge.ts";
+import { MANAGER_WORK } from "./manager-work.ts";
 import { MODES, POLICIES, type Setting, Site } from "./site.ts";
 
 const DRAWN_STEPS = 14;
@@ -21,7 +22,15 @@ const WAIT_MS = 40_000;
 const ACTIONS: Actions = {
   ...COMMANDS,
   ...HOST_WORK,
+  ...MANAGER_WORK,
   wait: { weight: 2, run: ({ cluster }) => cluster.world.sleep(WAIT_MS) },
+};
+
+/** The step that a topic needs before its others. */
+const SAVES: Partial<Record<NonNullable<Action["topic"]>, string>> = {
+  snapshot: "snapshot",
+  restore: "backup",
+  repair: "await-copy",
 };
 
 export interface Played extends Outcome {
@@ -98,10 +107,8 @@ function* drawSteps(site: Site, random: Random): Iterable<string> {
   );
   const hostsFor = ({ isPossible }: Action) =>
     site.hosts.filter((host) => isPossible?.(site, host) !== false);
-  // The first snapshot and the first backup may be older than the service. The drain keeps it off the manager.
-  const saves = (["snapshot", "restore"] as const)
-    .filter((topic) => topics.includes(topic))
-    .map((topic): string => (topic === "restore" ? "backup" : topic));
+  // The first saved states may be older than the service. The drain keeps it off the manager.
+  const saves = topics.flatMap((topic) => (topic && SAVES[topic]) ?? []);
   const deploy = chance(random, 0.7) ? ["drain:n1", "deploy", "activate:n1"] : ["deploy"];
   yield* chance(random, 0.5) ? [...saves, ...deploy] : [...deploy, ...saves];
   for (let left = DRAWN_STEPS; left > 0; left--) {

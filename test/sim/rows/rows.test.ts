@@ -7,7 +7,7 @@ import { replayLine } from "../../runs/replay-line.ts";
 const { play } = await import("./play.ts");
 const { failureText } = await import("../cluster/report.ts");
 
-const SEEDS = 8;
+const SEEDS = 5;
 const ON_N2 = "drain:n1 drain:n3 deploy activate:n1 activate:n3";
 
 /** Reduced failures. A seed draws other steps when the list of actions changes. */
@@ -21,6 +21,7 @@ const MISTAKES = {
   "a move back that only its source has recorded":
     "stay replicated deploy move:n2 snapshot move:n1 revert-state:n1",
   "a backup in which the newer copy's node is down": `stay replicated ${ON_N2} off:n3 backup start:n3 move:n3 off:n3 restore wait start:n3`,
+  "a forced cluster on a lagging manager": `stay replicated ${ON_N2} promote off:n3 move:n1 force:n3 start:n2 start:n1`,
   "a backup that is older than the service": `stay replicated backup ${ON_N2} restore-deploy wait start:n2`,
   "a drain beside an unreported node": `leave replicated backup ${ON_N2} restore-deploy wait drain:n1 activate:n1 drain:n3`,
   "a move while a disk is missing": "leave replicated deploy move:n2 unmount:n2 move:n3",

@@ -76,7 +76,9 @@ export class Site {
   readonly random: Random;
   readonly setting: Setting;
   readonly hosts: readonly SiteHost[];
-  readonly manager: SiteHost;
+  /** The manager on which the operator types. */
+  manager: SiteHost;
+  areAllManagers = false;
   /** The names in the stack file. It gives the volume a fixed name. */
   readonly file = { stack: "shop", service: "db" };
   /** Gives the manager's host the files of the last backup. */
@@ -111,6 +113,12 @@ export class Site {
   async services(): Promise<readonly ServiceSpec[]> {
     const all = await this.ask<Inspected<ServiceSpec>[]>("GET", "/services");
     return all.map(({ Spec }) => Spec).filter(({ Name }) => isDatabase(Name));
+  }
+
+  /** The backup and the snapshots have other members or managers than the cluster. */
+  discardSaves(): void {
+    this.backup = undefined;
+    for (const host of this.hosts) host.snapshot = undefined;
   }
 
   giveUp(isGivenUp: (row: Row) => boolean): void {
