@@ -1,6 +1,9 @@
 import assert from "node:assert/strict";
+import { mkdirSync, mkdtempSync, renameSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { test } from "node:test";
-import { localVolumesOf } from "./engine-volumes.ts";
+import { localVolumesOf, volumeDiskOf } from "./engine-volumes.ts";
 
 test("only named volumes in the host's own disks or memory are local", () => {
   const Volumes = [
@@ -23,4 +26,17 @@ test("only named volumes in the host's own disks or memory are local", () => {
     memoryVolumes: ["ram"],
   });
   assert.deepEqual(localVolumesOf({ Volumes: null }), { localVolumes: [] });
+});
+
+test("the volumes' disk keeps its identity when a volume is made, and another directory has its own", async (t) => {
+  const root = mkdtempSync(join(tmpdir(), "weft-data-root-"));
+  t.after(() => rmSync(root, { recursive: true }));
+  const volumes = join(root, "volumes");
+  mkdirSync(volumes);
+  const disk = await volumeDiskOf(root);
+  mkdirSync(join(volumes, "data"));
+  assert.equal(await volumeDiskOf(root), disk);
+  renameSync(volumes, join(root, "unmounted"));
+  mkdirSync(volumes);
+  assert.notEqual(await volumeDiskOf(root), disk);
 });
