@@ -25,7 +25,8 @@ async function main(options: Options): Promise<void> {
   const start = performance.now();
   using _meter = startCPUMeter();
   const machine = await describeMachine(await busyShare());
-  if (options.page !== undefined || options.chart !== undefined) requireIdle(machine);
+  if (options.page !== undefined || options.chart !== undefined)
+    requireIdle(machine, options.parts);
   const reportOf = (results: Results): Report => ({
     startedAt,
     seconds: (performance.now() - start) / 1_000,

@@ -68,7 +68,7 @@ Measures Weft on hosts of the lab. Needs root. Parts:
   idle        three managers at rest, and the loss of their leader, compared with Docker Swarm
   growth      a manager with ten times as many services, nodes, ports, ...
   swarm       instructions for a request, compared with Docker Swarm, on emulated kernels of Debian 12 and 13
-  encryption  instructions for a request with and without encryption, on the emulated kernel of Debian 13
+  encryption  instructions for an encrypted request, compared with Docker Swarm and plain WireGuard, on an emulated kernel
   wear        memory, descriptors, files and kernel objects over 3,000 starts of tasks
 
 Options:

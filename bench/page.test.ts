@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { chartCaption, fillPage, PAGE_TABLES } from "./page.ts";
+import { chartCaption, fillPage, PAGE_TABLES, requireIdle } from "./page.ts";
 import { type Report, renderReport } from "./report.ts";
 
 const summary = { median: 5, spread: 0 } as never;
@@ -51,6 +51,12 @@ test("a run on a busy machine is printed with a warning, and writes no page", ()
   assert.throws(() => fillPage(markers("updates"), busy), /need an idle machine, .* used 5 %/);
   assert.match(renderReport(busy), /Do not trust these figures: other programs used 5 %/);
   assert.doesNotMatch(renderReport(report), /trust/);
+});
+
+test("the emulator's table needs no idle machine", () => {
+  const machine = { ...report.machine, busyBefore: 0.9 };
+  requireIdle(machine, ["swarm", "encryption"]);
+  assert.throws(() => requireIdle(machine, ["encryption", "idle"]), /need an idle machine/);
 });
 
 test("a table for developers is only printed", () => {

@@ -2,6 +2,7 @@
 import { InvalidParameterError } from "../src/base/errors.ts";
 import { summarizeControl } from "./control/table.ts";
 import { summarizeDrains } from "./drains/table.ts";
+import { renderEncryption } from "./encryption/table.ts";
 import { summarizeFailures } from "./failures/table.ts";
 import { renderFloating } from "./floating/table.ts";
 import { renderHttps } from "./https/table.ts";
@@ -11,7 +12,7 @@ import type { Part } from "./options.ts";
 import type { Report } from "./report.ts";
 import { summarizeScale } from "./scale/table.ts";
 import { renderStarts } from "./starts/table.ts";
-import { renderEncryption, summarizeSwarm } from "./swarm/table.ts";
+import { summarizeSwarm } from "./swarm/table.ts";
 import { renderUpdates } from "./updates/table.ts";
 
 /** The parts that have a table on the page. The others are only printed. */
@@ -29,10 +30,13 @@ export const PAGE_TABLES = {
   scale: ({ scale }) => scale && summarizeScale(scale),
 } satisfies Partial<Record<Part, (report: Report) => string | undefined>>;
 
-/** Throws unless the machine's figures may go into the manual. */
-export function requireIdle(machine: MachineReport): void {
+/** The emulator's counts of instructions do not depend on the machine. */
+const EMULATED: readonly string[] = ["swarm", "encryption"] satisfies Part[];
+
+/** Throws unless the figures of these parts may go into the manual. */
+export function requireIdle(machine: MachineReport, parts: readonly string[]): void {
   const notice = busyNotice(machine);
-  if (notice === undefined) return;
+  if (notice === undefined || parts.every((part) => EMULATED.includes(part))) return;
   throw new InvalidParameterError(
     `--page and --chart need an idle machine, but ${notice}: stop them, or omit these options`,
   );
@@ -40,11 +44,12 @@ export function requireIdle(machine: MachineReport): void {
 
 /** The page with the tables of the measured parts replaced. Everything else stays as it is. */
 export function fillPage(page: string, report: Report): string {
-  requireIdle(report.machine);
   let filled = page;
   for (const [part, render] of Object.entries(PAGE_TABLES)) {
     const table = render(report);
-    if (table !== undefined) filled = replace(filled, part, `${originOf(report, part)}\n${table}`);
+    if (table === undefined) continue;
+    requireIdle(report.machine, [part]);
+    filled = replace(filled, part, `${originOf(report, part)}\n${table}`);
   }
   return filled;
 }
@@ -64,8 +69,8 @@ function replace(page: string, part: string, text: string): string {
   return `${page.slice(0, from)}${begin}\n\`\`\`text\n${text}\n\`\`\`\n${page.slice(to)}`;
 }
 
-/** The command and the hardware. The emulator's counts of instructions do not depend on the machine. */
+/** The command and the hardware. */
 function originOf({ machine, isQuick }: Report, part: string): string {
   const command = `make bench PART=${part}${isQuick ? " BENCH=--quick" : ""}`;
-  return `${command}  # ${["swarm", "encryption"].includes(part) ? "emulated" : hardwareOf(machine)}`;
+  return `${command}  # ${EMULATED.includes(part) ? "emulated" : hardwareOf(machine)}`;
 }

@@ -2,6 +2,7 @@
 import { benchControl } from "./control/control.ts";
 import { benchCosts } from "./costs/costs.ts";
 import { benchDrains } from "./drains/drains.ts";
+import { benchEncryption } from "./encryption/encryption.ts";
 import { benchExec } from "./exec/exec.ts";
 import { benchFailures } from "./failures/failures.ts";
 import { benchFloating } from "./floating/floating.ts";
@@ -20,7 +21,7 @@ import type { Parts } from "./run.ts";
 import { benchScale } from "./scale/scale.ts";
 import { benchDeploys } from "./starts/deploys.ts";
 import { benchStarts } from "./starts/starts.ts";
-import { benchEncryption, benchSwarm } from "./swarm/swarm.ts";
+import { benchSwarm } from "./swarm/swarm.ts";
 import { benchUpdates } from "./updates/updates.ts";
 import { benchVolumes } from "./volumes/volumes.ts";
 import { benchWear } from "./wear/wear.ts";

@@ -11,11 +11,15 @@ import type { Load, Run, Target } from "./load.ts";
 const RUN_S = 1;
 const SCRIPT = new URL("./wrk.lua", import.meta.url).pathname;
 
-interface WrkInit {
+export interface WrkInit {
   readonly connections: number;
   /** Mean pause of each connection before a request. */
   readonly pauseMs?: number;
   readonly closes?: boolean;
+  /** "/" by default. */
+  readonly path?: string;
+  /** Less than a second. wrk may need 100 ms more. */
+  readonly durationMs?: number;
 }
 
 export const HTTP_LOADS: readonly Load[] = [
@@ -53,13 +57,14 @@ export async function runWrk(client: Place, target: Target, init: WrkInit): Prom
   };
 }
 
-/** Runs wrk for one second. */
+/** Runs wrk for one second at most. */
 export async function askWithWrk(client: Place, target: Target, init: WrkInit): Promise<WrkResult> {
   const closes = init.closes === true ? ["--header", "Connection: close"] : [];
   const argv = [
     ...["wrk", "--threads", "1", "--connections", `${init.connections}`],
     ...["--duration", `${RUN_S}s`, "--timeout", "2s", "--script", SCRIPT, ...closes],
-    ...[`http://${target.address}:${target.port}/`, "--", `${init.pauseMs ?? 0}`],
+    ...[`http://${target.address}:${target.port}${init.path ?? "/"}`, "--", `${init.pauseMs ?? 0}`],
+    ...(init.durationMs === undefined ? [] : [`${init.durationMs}`]),
   ];
   const { stdout, stderr } = await client.exec(argv);
   return decode(stdout, stderr);
@@ -67,7 +72,11 @@ export async function askWithWrk(client: Place, target: Target, init: WrkInit): 
 
 export interface WrkResult {
   readonly requests: number;
+  /** Of all answers, with their headers and with the unfinished ones. */
+  readonly bytes: number;
   readonly durationUs: number;
+  /** Of all processors of the machine, in steps of 10 ms. */
+  readonly idleMs: number;
   readonly failed: number;
   /** Percentages, each with the latency in microseconds that this share of requests did not exceed. */
   readonly quantiles: readonly (readonly [percent: number, latencyUs: number])[];

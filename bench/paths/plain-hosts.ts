@@ -6,23 +6,20 @@
  */
 import type { Host } from "../../src/lab/host.ts";
 import type { Machine } from "../../src/lab/machine.ts";
-import type { Place } from "../../src/lab/place.ts";
 import { SERVED, type Served, type Target } from "../loads/load.ts";
 import { type Path, ROUTED, ROUTED_VXLAN } from "./path.ts";
+import { acceptForwarded, CONTAINER_LINK, ip, routedContainer } from "./routed-container.ts";
 import { SERVED_PORTS, startServers } from "./servers.ts";
 
 const DIRECT_ADDRESS = "10.77.0.2";
 /** The task's address for clients that come through the entry host. */
 export const REMOTE_TASK = "10.77.0.3";
-const GATEWAY = "169.254.1.1";
-const TASK_LINK = "bv0";
 const TUNNEL = "bare0";
 /** Neither Weft's port nor the default of another overlay on this machine. */
 const TUNNEL_PORT = 8473;
 const TUNNEL_VNI = 77;
 const TUNNEL_MTU = 1450;
 const REPLY_TABLE = 77;
-const CONTAINER = "bench-task";
 
 interface Ends {
   readonly entry: Host;
@@ -43,12 +40,16 @@ export async function setUpPlainHosts({ entry, server }: Ends): Promise<void> {
     makeTunnel(entry, server, ENTRY_END, SERVER_END),
     makeTunnel(server, entry, SERVER_END, ENTRY_END),
   ]);
-  const task = await makeTask(server);
+  const task = await routedContainer(
+    server,
+    [DIRECT_ADDRESS, REMOTE_TASK],
+    ["busybox", "sleep", "1000000"],
+  );
   await ip(entry, [
     `route add ${REMOTE_TASK}/32 via ${SERVER_END.address} dev ${TUNNEL} onlink src ${ENTRY_END.address}`,
   ]);
   await ip(server, [
-    `rule add from ${REMOTE_TASK} iif ${TASK_LINK} lookup ${REPLY_TABLE}`,
+    `rule add from ${REMOTE_TASK} iif ${CONTAINER_LINK} lookup ${REPLY_TABLE}`,
     `route add default via ${ENTRY_END.address} dev ${TUNNEL} onlink table ${REPLY_TABLE}`,
   ]);
   await startServers(server, task);
@@ -87,38 +88,4 @@ async function makeTunnel(host: Host, peer: Host, own: TunnelEnd, other: TunnelE
   await host.execOk([...entry, "permanent"]);
   await host.execOk(["sysctl", "-qw", `net.ipv4.conf.${TUNNEL}.rp_filter=2`]);
   await acceptForwarded(host, TUNNEL);
-}
-
-/** A container with only an interface, which is routed to without a bridge, as in Weft. */
-async function makeTask(server: Host): Promise<Place> {
-  const flags = ["run", "--detach", "--network", "none", "--name", CONTAINER];
-  await server.engineOk([...flags, "busybox", "sleep", "1000000"]);
-  const pid = await server.engineOk(["inspect", "--format", "{{.State.Pid}}", CONTAINER]);
-  const task = await server.container(CONTAINER);
-  await ip(server, [
-    `link add ${TASK_LINK} type veth peer name eth0 netns ${pid.trim()}`,
-    `address add ${GATEWAY}/32 dev ${TASK_LINK}`,
-    `link set ${TASK_LINK} up`,
-    ...[DIRECT_ADDRESS, REMOTE_TASK].map((address) => `route add ${address} dev ${TASK_LINK}`),
-  ]);
-  await ip(task, [
-    ...[DIRECT_ADDRESS, REMOTE_TASK].map((address) => `address add ${address}/32 dev eth0`),
-    "link set eth0 up",
-    `route add ${GATEWAY} dev eth0`,
-    `route add default via ${GATEWAY} dev eth0`,
-  ]);
-  await acceptForwarded(server, TASK_LINK);
-  return task;
-}
-
-/** The Engine's firewall drops forwarded packets of unknown links. */
-async function acceptForwarded(host: Host, link: string): Promise<void> {
-  for (const direction of ["-i", "-o"]) {
-    await host.execOk(["iptables", "-w", "-I", "DOCKER-USER", direction, link, "-j", "ACCEPT"]);
-  }
-}
-
-async function ip(place: Place, lines: readonly string[]): Promise<void> {
-  const { code, stderr } = await place.exec(["ip", "-batch", "-"], { stdin: lines.join("\n") });
-  if (code !== 0) throw new Error(`ip on ${place.name}: ${stderr}`);
 }

@@ -6,10 +6,13 @@ import { setTimeout as pause } from "node:timers/promises";
 import { Lab } from "../../src/lab/lab.ts";
 import { runOk } from "../../src/lab/process.ts";
 import { Cluster, type ClusterKind } from "../control/cluster.ts";
-import { type ClusterCosts, lineOf, PATHS, type PathName } from "./costs.ts";
-import { secondsAtRest, stopDaemons } from "./daemons.ts";
-import { costOf, publish, ROUNDS } from "./requests.ts";
+import { secondsAtRest, stopDaemons, withoutDaemons } from "../emulator/daemons.ts";
+import { sendResult } from "../emulator/guest-program.ts";
+import { costOf, PUBLISHED_PORT, publish, ROUNDS, untilAnswered } from "../emulator/requests.ts";
+import { type ClusterCosts, PATHS, type PathName } from "./costs.ts";
 
+/** Docker's daemons take each other for dead if they are stopped again at once. */
+const AWAKE_MS = 2_000;
 /** The daemons read the ends of the requests' connections within this time. */
 const SETTLE_MS = 120_000;
 /** Covers the daemons' periodic work. Go collects garbage every two minutes, which is a third of an idle Engine's work. */
@@ -21,7 +24,7 @@ await runOk(["modprobe", "--all", ...MODULES]);
 // The namespaces of Docker's mesh take this setting from the first one, where an Engine sets it on a real host.
 await runOk(["sysctl", "-qw", "net.ipv4.ip_forward=1"]);
 for (const kind of ["Docker Swarm", "Weft"] as const) {
-  process.stdout.write(lineOf(await costsOf(kind)));
+  sendResult(await costsOf(kind));
   stopDaemons();
 }
 process.exit();
@@ -31,7 +34,7 @@ async function costsOf(kind: ClusterKind): Promise<ClusterCosts> {
   const cluster = new Cluster(kind, lab.hosts);
   await cluster.form();
   const server = lab.host(2);
-  await publish(cluster, lab.client(), server);
+  await publish(cluster, server);
   const requests: Record<PathName, number[]> = {
     "kept-local": [],
     "kept-remote": [],
@@ -41,7 +44,11 @@ async function costsOf(kind: ClusterKind): Promise<ClusterCosts> {
   for (let round = 0; round < ROUNDS; round++) {
     for (const path of PATHS) {
       const entry = path.endsWith("local") ? server : cluster.manager;
-      requests[path].push(await costOf(cluster, lab.client(), entry, path));
+      const way = { client: lab.client(), target: { address: entry.ip, port: PUBLISHED_PORT } };
+      await pause(AWAKE_MS);
+      await untilAnswered(way);
+      const load = path.startsWith("new") ? "new" : "kept";
+      requests[path].push(await withoutDaemons(() => costOf(way, load)));
     }
   }
   await pause(SETTLE_MS);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ClusterCosts } from "./costs.ts";
-import { renderEncryption, renderSwarm } from "./table.ts";
+import { renderSwarm } from "./table.ts";
 
 const costs = (kind: ClusterCosts["kind"], request: number, atRest: number): ClusterCosts => {
   const rounds = [request, request * 2, request / 2];
@@ -33,10 +33,4 @@ test("new connections have a limit of their own", () => {
   const clusters = [costs("Docker Swarm", 100, 5), costs("Weft", 81, 5)];
   const text = renderSwarm({ kernels: [{ release: "trixie", kernel: "6.12", clusters }] });
   assert.match(text, /new connection, task on another node: 0\.81 is above 0\.80$/m);
-});
-
-test("an encrypted request stands beside an unencrypted one, with the ratio of their medians", () => {
-  const [plain, encrypted] = [costs("Weft", 80, 0).requests, costs("Weft", 120, 0).requests];
-  const text = renderEncryption({ kernel: "6.12", plain, encrypted });
-  assert.match(text, /^kept connection, task on another node +80 +120 +1\.50$/m);
 });

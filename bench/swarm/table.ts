@@ -1,8 +1,8 @@
-/** The parts "swarm" and "encryption" as tables, with the limits that no change may exceed. Pure. */
+/** The part "swarm" as tables, with the limits that no change may exceed. Pure. */
 import { median } from "../stats.ts";
 import { type Column, figure, ratio, renderTable } from "../table.ts";
-import { type ClusterCosts, PATHS, type PathName, REMOTE_PATHS } from "./costs.ts";
-import type { EncryptionReport, KernelCosts, Release, SwarmReport } from "./swarm.ts";
+import { type ClusterCosts, PATHS, type PathName } from "./costs.ts";
+import type { KernelCosts, Release, SwarmReport } from "./swarm.ts";
 
 const TITLES: Readonly<Record<PathName, string>> = {
   "kept-local": "kept connection, task on the entry node",
@@ -31,15 +31,6 @@ export function renderSwarm({ kernels }: SwarmReport): string {
 /** The tables for the manual, without the limits. */
 export function summarizeSwarm({ kernels }: SwarmReport): string {
   return [TITLE, ...tablesOf(kernels, COLUMNS)].join("\n");
-}
-
-export function renderEncryption({ kernel, plain, encrypted }: EncryptionReport): string {
-  const columns = columnsOf("unencrypted", "encrypted", "ratio");
-  const rows = REMOTE_PATHS.map((path) => {
-    const [before, after] = [median(plain[path]), median(encrypted[path])];
-    return [TITLES[path], figure(before), figure(after), ratio(after / before)];
-  });
-  return `Encryption: thousands of instructions for a request, on Linux ${kernel}\n\n${renderTable(columns, rows)}`;
 }
 
 function columnsOf(...titles: readonly string[]): readonly Column[] {

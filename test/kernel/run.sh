@@ -64,8 +64,10 @@ run_on() {
   # QEMU takes the first accelerator that starts. Only the emulator can count instructions.
   local kvm=()
   if [ -n "${COUNTING:-}" ]; then
-    processor=(-cpu "Haswell-noTSX,-pcid,-x2apic,-tsc-deadline,-invpcid" -icount "shift=0,sleep=off" -rtc clock=vm)
-    options=""
+    # Haswell has AVX2 and AES-NI. With ERMS, the emulator would count an instruction for each copied byte.
+    processor=(-cpu "Haswell-noTSX,-erms,-pcid,-x2apic,-tsc-deadline,-invpcid" -icount "shift=0,sleep=off" -rtc clock=vm)
+    # Today's servers need no isolation of page tables.
+    options="pti=off norandmaps"
   elif "$here/has-kvm.sh"; then
     kvm=(-accel kvm)
   else
