@@ -257,7 +257,7 @@ describe("a running mesh", { skip: whyNot() }, () => {
   it("drops tunnel packets from a host that is no member", async () => {
     const mac = "02:42:0a:ff:00:03";
     for (const command of [
-      `link add vx type vxlan id 4096 dstport 4789 local ${CLIENT} remote ${H2}`,
+      `link add vx type vxlan id 4096 dstport 4789 local ${CLIENT} remote ${H2} noudpcsum`,
       "addr add 10.255.0.12/32 dev vx",
       "link set vx up",
       `neigh replace ${B2} lladdr ${mac} dev vx`,
@@ -270,6 +270,16 @@ describe("a running mesh", { skip: whyNot() }, () => {
     const before = await served();
     await client.call(send);
     assert.equal(await served(), before);
+    // The rules leave packets without the flag for a VNI to the kernel's VXLAN.
+    const onPort = (hook: string, action: string) =>
+      `table ip flag { chain c { type filter hook ${hook} priority 400; udp dport 4789 ${action}; }; }`;
+    await inNamespace(client.namespace, ["nft", onPort("output", "@th,64,8 set 4")]);
+    await lab.host("h2").run("nft", onPort("input", `ip saddr ${CLIENT} counter`));
+    await client.call(send);
+    assert.match(await lab.host("h2").run("nft", "list", "table", "ip", "flag"), /packets 3 /);
+    assert.equal(await served(), before);
+    await inNamespace(client.namespace, ["nft", "delete table ip flag"]);
+    await lab.host("h2").run("nft", "delete table ip flag");
     // The same packets arrive as soon as their sender is a member.
     const element = ["element", "inet", "weft", "peers", `{ ${CLIENT} }`];
     await lab.host("h2").run("nft", "add", ...element);

@@ -61,9 +61,10 @@ function fromTunnel({ tunnelAddress, localAddress }: OverlayHost): string[] {
   ];
 }
 
-/** Frames of a network stay on its bridges and are not routed. */
+/** Frames of a network stay on its bridges and are not routed. They belong to no flow, so other packets skip the names. */
 function guardForward(): string[] {
   return [
+    "ct state established accept",
     `iifname ${BRIDGES} oifname != ${BRIDGES} drop`,
     `iifname != ${BRIDGES} oifname ${BRIDGES} drop`,
   ];

@@ -236,7 +236,7 @@ const STATEMENTS: readonly Statement[] = [
     },
   ],
   // Only the packets inside the tunnel are simulated.
-  [/^udp dport \d+ @th,96,24 (>= )?\d+\b/, () => "next"],
+  [/^udp dport \d+ @th,(?:96,24|64,8) /, () => "next"],
   [/^icmp(v6)? type [\w-]+\b/, () => "next"],
   [/^tcp flags syn\b/, () => "next"],
   [/^ct original zone set (\d+)/, ({ packet }, [zone]) => change(packet, { zone: Number(zone) })],

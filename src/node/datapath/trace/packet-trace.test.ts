@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import * as fc from "fast-check";
-import type { MeshService } from "../../../shared/mesh/mesh.ts";
+import { type MeshService, NODE_INDEX_MAX } from "../../../shared/mesh/mesh.ts";
 import type { Outcome, Probe } from "../../../shared/mesh/trace-result.ts";
 import { desired } from "../desired/desired.ts";
 import {
@@ -262,6 +262,19 @@ describe("the way of a packet", () => {
 function addressOf(outcome: Outcome): string | undefined {
   return outcome.kind === "task" ? outcome.to.split(":")[0] : undefined;
 }
+
+it("a reply returns through the entry node, whichever bits its index has", () => {
+  for (const index of [1, 15, 16, 17, 4_096, NODE_INDEX_MAX]) {
+    const nodes = [{ ...makeNode(1), index }, makeNode(2)];
+    const hosts = nodes.map((node, at) => {
+      const [peers, localLinks] = [nodes.toSpliced(at, 1), at === 0 ? [] : [TASK_2]];
+      const view = makeView({ self: node, peers, services: SERVICES.slice(1), localLinks });
+      return { node, state: desired(view, makeFacts(view)) };
+    });
+    const { outcome } = trace(hosts, probe(outside("n1"), CLIENT, H1, ON_2));
+    assert.deepEqual(outcome, task("n2", TASK_2.address, CLIENT, "n1"), `index ${index}`);
+  }
+});
 
 describe("a host that has joined again, and has the address of its former node", () => {
   const [entry = assert.fail(), second = assert.fail()] = mesh();

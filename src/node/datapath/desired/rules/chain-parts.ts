@@ -42,6 +42,14 @@ export function ofTunnel({ dataPathPort, vni }: Topology): string {
   return `udp dport ${dataPathPort} @th,96,24 ${vni}`;
 }
 
+/**
+ * Matches WireGuard's messages at the tunnels' port. They need no rule that guards a tunnel, because the kernel's VXLAN drops
+ * packets without this flag (RFC 7348 §5).
+ */
+export function withoutVNI({ dataPathPort }: Pick<Topology, "dataPathPort">): string {
+  return `udp dport ${dataPathPort} @th,64,8 & 8 == 0`;
+}
+
 /** The kernel's VXLAN also takes packets from broadcasts and groups. */
 export const FOR_THIS_HOST = "fib daddr type { local, broadcast, multicast, anycast }";
 

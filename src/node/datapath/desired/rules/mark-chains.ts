@@ -57,6 +57,9 @@ function markInput(view: Topology, { mark, dropsInput6 }: RulesetInit): [string,
   return [["mark_input", baseChain("filter", "input", PRIORITY.mangle, rules)]];
 }
 
+/** Most clusters have no node whose index needs more bits. */
+const FEW_NODES_BITS = 4;
+
 /** Copies the zone, which is the index of a node, to the mark. Bit by bit, because nft cannot combine two values. */
 function markReply(mark: MarkLayout): string[] {
   const bits = Array.from({ length: NODE_INDEX_BITS }, (_, bit) => {
@@ -68,7 +71,9 @@ function markReply(mark: MarkLayout): string[] {
     // This node is the entry node of a retired UDP flow.
     `ct original zone & ${RETIRED_ZONES} == ${RETIRED_ZONES} return`,
     `meta mark set meta mark & ${hex(mark.others)} | ${hex(mark.flag)}`,
-    ...bits,
+    ...bits.slice(0, FEW_NODES_BITS),
+    `ct original zone & ${2 ** NODE_INDEX_BITS - 2 ** FEW_NODES_BITS} == 0 return`,
+    ...bits.slice(FEW_NODES_BITS),
   ];
 }
 

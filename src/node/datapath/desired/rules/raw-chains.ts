@@ -12,6 +12,7 @@ import {
   ofTunnel,
   onlyAtTunnel,
   type RulesetInit,
+  withoutVNI,
 } from "./chain-parts.ts";
 import { PRIORITY } from "./priorities.ts";
 
@@ -55,6 +56,7 @@ function rawPrerouting(): string[] {
 
 function notTCP(view: Topology): string[] {
   return [
+    `${withoutVNI(view)} return`,
     `${ofAnyTunnel(view)} jump claims_member`,
     `${ofTunnel(view)} jump from_member`,
     ...PORT_UNREACHABLE.map((message) => `${message} iifname "${TASK_LINKS}" drop`),
