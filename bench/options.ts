@@ -23,6 +23,7 @@ export const PARTS = [
   "lists",
   "names",
   "growth",
+  "size",
   "managers",
   "idle",
   "swarm",
@@ -64,6 +65,7 @@ Measures Weft on hosts of the lab. Needs root. Parts:
   floating    a floating address moves under clients, compared with keepalived
   lists       docker service ls and ps in a large cluster
   names       DNS answers
+  size        10 and 30 real nodes with 100 services: a deploy, an update, crashes, and the cost at rest
   managers    three managers with 1,000 simulated nodes and 20,000 tasks
   idle        three managers at rest, and the loss of their leader, compared with Docker Swarm
   growth      a manager with ten times as many services, nodes, ports, ...

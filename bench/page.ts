@@ -11,6 +11,7 @@ import { busyNotice, hardwareOf, type MachineReport } from "./machine.ts";
 import type { Part } from "./options.ts";
 import type { Report } from "./report.ts";
 import { summarizeScale } from "./scale/table.ts";
+import { summarizeSize } from "./size/table.ts";
 import { renderStarts } from "./starts/table.ts";
 import { summarizeSwarm } from "./swarm/table.ts";
 import { renderUpdates } from "./updates/table.ts";
@@ -28,6 +29,7 @@ export const PAGE_TABLES = {
   floating: ({ floating }) => floating && renderFloating(floating),
   https: ({ https }) => https && renderHttps(https),
   scale: ({ scale }) => scale && summarizeScale(scale),
+  size: ({ size }) => size && summarizeSize(size),
 } satisfies Partial<Record<Part, (report: Report) => string | undefined>>;
 
 /** The emulator's counts of instructions do not depend on the machine. */

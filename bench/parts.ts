@@ -19,6 +19,7 @@ import { benchOverlays } from "./overlays/overlays.ts";
 import { benchPaths } from "./paths/paths.ts";
 import type { Parts } from "./run.ts";
 import { benchScale } from "./scale/scale.ts";
+import { benchSize } from "./size/size.ts";
 import { benchDeploys } from "./starts/deploys.ts";
 import { benchStarts } from "./starts/starts.ts";
 import { benchSwarm } from "./swarm/swarm.ts";
@@ -47,6 +48,7 @@ export const ALL_PARTS: Parts = {
   lists: benchLists,
   names: benchNames,
   growth: benchGrowth,
+  size: benchSize,
   managers: benchManagers,
   idle: benchIdle,
   swarm: (_options, progress) => benchSwarm(progress),

@@ -38,6 +38,8 @@ import type { PathsReport } from "./paths/paths.ts";
 import { renderPaths } from "./paths/table.ts";
 import type { ScaleReport } from "./scale/scale.ts";
 import { renderScale } from "./scale/table.ts";
+import type { SizeReport } from "./size/size.ts";
+import { renderSize } from "./size/table.ts";
 import type { DeploysReport } from "./starts/deploys.ts";
 import type { StartsReport } from "./starts/starts.ts";
 import { renderDeploys, renderStarts } from "./starts/table.ts";
@@ -75,6 +77,7 @@ export interface Report {
   readonly lists?: ListsReport;
   readonly names?: NamesReport;
   readonly growth?: GrowthReport;
+  readonly size?: SizeReport;
   readonly managers?: ManagersReport;
   readonly idle?: IdleReport;
   readonly swarm?: SwarmReport;
@@ -104,6 +107,7 @@ function renderParts(report: Report): readonly string[] {
     floating: report.floating && renderFloating(report.floating),
     lists: report.lists && renderLists(report.lists),
     names: report.names && renderNames(report.names),
+    size: report.size && renderSize(report.size),
     managers: report.managers && renderManagers(report.managers),
     idle: report.idle && renderIdle(report.idle),
     growth: report.growth && renderGrowth(report.growth),
