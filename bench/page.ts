@@ -8,6 +8,7 @@ import { renderFloating } from "./floating/table.ts";
 import { renderHttps } from "./https/table.ts";
 import { renderIdle } from "./idle/table.ts";
 import { busyNotice, hardwareOf, type MachineReport } from "./machine.ts";
+import { summarizeManagers } from "./managers/table.ts";
 import type { Part } from "./options.ts";
 import type { Report } from "./report.ts";
 import { summarizeScale } from "./scale/table.ts";
@@ -30,6 +31,7 @@ export const PAGE_TABLES = {
   https: ({ https }) => https && renderHttps(https),
   scale: ({ scale }) => scale && summarizeScale(scale),
   size: ({ size }) => size && summarizeSize(size),
+  managers: ({ managers }) => managers && summarizeManagers(managers),
 } satisfies Partial<Record<Part, (report: Report) => string | undefined>>;
 
 /** The emulator's counts of instructions do not depend on the machine. */

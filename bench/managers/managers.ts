@@ -1,6 +1,7 @@
 /** The part "managers": three real managers with the sessions and tasks of simulated nodes. */
 import { rmSync } from "node:fs";
 import { setTimeout as pause } from "node:timers/promises";
+import { LabError } from "../../src/lab/errors.ts";
 import type { Host } from "../../src/lab/host.ts";
 import { Lab } from "../../src/lab/lab.ts";
 import type { Service } from "../../src/lab/process.ts";
@@ -8,6 +9,7 @@ import { timed } from "../../src/lab/timed.ts";
 import { unixHttp } from "../../src/lab/unix-http.ts";
 import { until } from "../../src/lab/until.ts";
 import type { Progress } from "../progress.ts";
+import { type Rest, restOf } from "../size/rest.ts";
 import { type Summary, summarize } from "../stats.ts";
 import { linesOf, PROBE, totalsIn } from "./lines.ts";
 
@@ -15,7 +17,8 @@ const AGENTS = new URL("./agents.ts", import.meta.url).pathname;
 const SIZE = { nodes: 1_000, tasks: 20_000 };
 const SIZE_QUICK = { nodes: 100, tasks: 2_000 };
 const PROBES = 20;
-const REST_MS = 10_000;
+const SETTLE_MS = 10_000;
+const REST_MS = 30_000;
 const WAIT_MS_MAX = 900_000;
 const TICKS_PER_SECOND = 100;
 
@@ -25,6 +28,10 @@ export interface ManagerFootprint {
   /** Resident memory, and CPU time at rest as a share of one core. */
   readonly daemon: { readonly bytes: number; readonly cpuShare: number };
   readonly etcd: { readonly bytes: number; readonly cpuShare: number };
+  /** The whole host, counted as in the part "size". */
+  readonly rest: Rest;
+  /** The sum of the daemon's and etcd's highest resident memory. */
+  readonly peakBytes: number;
 }
 
 export interface Phase {
@@ -84,9 +91,13 @@ export async function benchManagers(
     await reached(agents, "running", tasks);
   });
   progress.step("at rest");
-  await pause(REST_MS);
+  await pause(SETTLE_MS);
   const before = totalsIn(agents.output()).length;
   const footprints = await Promise.all(lab.hosts.map(footprintOf));
+  const rested = totalsIn(agents.output()).slice(before);
+  if (rested.length === 0 || rested.some(({ connected }) => connected < nodes)) {
+    throw new LabError("the simulated nodes did not keep their sessions at rest");
+  }
   progress.step("assignments");
   const assigned: number[] = [];
   for (let count = 0; count < PROBES; count++) {
@@ -149,14 +160,16 @@ async function footprintOf(host: Host): Promise<ManagerFootprint> {
   const isLeader = (await host.dockerOk(format)).trim() === "true";
   const before = await programsOf(host);
   const start = performance.now();
-  await pause(REST_MS);
+  const rest = await restOf(host, REST_MS);
   const after = await programsOf(host);
   const seconds = (performance.now() - start) / 1_000;
   const footprint = (program: "daemon" | "etcd") => ({
     bytes: after[program].bytes,
     cpuShare: (after[program].ticks - before[program].ticks) / TICKS_PER_SECOND / seconds,
   });
-  return { name: host.name, isLeader, daemon: footprint("daemon"), etcd: footprint("etcd") };
+  const [daemon, etcd] = [footprint("daemon"), footprint("etcd")];
+  const peakBytes = after.daemon.peakBytes + after.etcd.peakBytes;
+  return { name: host.name, isLeader, daemon, etcd, rest, peakBytes };
 }
 
 async function programsOf(host: Host) {
@@ -165,7 +178,9 @@ async function programsOf(host: Host) {
     const line = listed.split("\n").find((each) => pattern.test(each)) ?? "";
     const [pid = "", kilobytes = ""] = line.trim().split(/ +/);
     const ticks = ticksOf(await host.execOk(["cat", `/proc/${pid}/stat`]));
-    return { bytes: Number(kilobytes) * 1_024, ticks };
+    const status = await host.execOk(["cat", `/proc/${pid}/status`]);
+    const peakBytes = Number(/^VmHWM:\s+(\d+)/m.exec(status)?.[1]) * 1_024;
+    return { bytes: Number(kilobytes) * 1_024, peakBytes, ticks };
   };
   return {
     daemon: await program(/(weft|main\.[jt]s) daemon\b/),

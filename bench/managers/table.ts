@@ -1,6 +1,26 @@
 /** The part "managers" as tables. */
+import { restCells } from "../size/table.ts";
 import { figure, mebibytes, milliseconds, renderTable, spreadOf } from "../table.ts";
 import type { ManagersReport } from "./managers.ts";
+
+/** The table for users: each manager's whole host. */
+export function summarizeManagers({ nodes, tasks, footprints }: ManagersReport): string {
+  const hosts = renderTable(
+    [
+      { title: "at rest", align: "left" as const },
+      ...["of a core", "memory", "traffic in 30 days", "Weft's peak memory"].map((title) => ({
+        title,
+      })),
+    ],
+    footprints
+      .toSorted((a, b) => Number(b.isLeader) - Number(a.isLeader))
+      .map(({ isLeader, rest, peakBytes }) => {
+        const { cpu, memory, traffic } = restCells(rest);
+        return [isLeader ? "leader" : "follower", cpu, memory, traffic, mebibytes(peakBytes)];
+      }),
+  );
+  return `Managers: three, with ${figure(nodes)} simulated nodes and ${figure(tasks)} tasks\n\n${hosts}`;
+}
 
 export function renderManagers(report: ManagersReport): string {
   const { nodes, tasks, joined, started, assignedMs, heartbeatMs, footprints } = report;
@@ -10,7 +30,7 @@ export function renderManagers(report: ManagersReport): string {
       ...["daemon", "CPU at rest", "etcd", "CPU at rest"].map((title) => ({ title })),
     ],
     footprints.map(({ isLeader, daemon, etcd }) => [
-      isLeader ? "leader" : "other manager",
+      isLeader ? "leader" : "follower",
       ...[mebibytes(daemon.bytes), percent(daemon.cpuShare)],
       ...[mebibytes(etcd.bytes), percent(etcd.cpuShare)],
     ]),
@@ -32,7 +52,7 @@ export function renderManagers(report: ManagersReport): string {
       ["a heartbeat is answered", milliseconds(heartbeatMs.median), spreadOf(heartbeatMs), ""],
     ],
   );
-  return `Managers: three, with ${figure(nodes)} simulated nodes and ${figure(tasks)} tasks\n\n${programs}\n\n${times}`;
+  return `${summarizeManagers(report)}\n\n${programs}\n\n${times}`;
 }
 
 function percent(share: number): string {
