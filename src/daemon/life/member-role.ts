@@ -178,6 +178,7 @@ export class MemberRole implements Startable {
     });
     this.#gossipKeys = new GossipKeysFile({ nodeID, path: GOSSIP_KEYS_FILE, log });
     this.#diagnosis = new PeerDiagnosis({
+      nodeID,
       clock,
       gossip: this.membership,
       onProblems: (problems) => this.#session?.reportPeerProblems(problems),

@@ -10,6 +10,7 @@ import {
 import { tunnelAddressOf } from "../../../shared/mesh/mesh.ts";
 import type { PeerProblem } from "../../../shared/protocol/assignment.ts";
 import type { NodeGossip } from "../gossip/node-gossip.ts";
+import { testersOf } from "./testers.ts";
 import { TunnelWatch } from "./watch.ts";
 
 /** The pause between two checks of the gossip's problems. */
@@ -17,6 +18,7 @@ const CHECK_INTERVAL_MS = 5_000;
 const PASSES_NOTHING: ReadonlySet<TunnelProblem> = new Set(["tunnel", "oneway"]);
 
 export interface PeerDiagnosisComponents {
+  readonly nodeID: string;
   readonly clock: Clock;
   readonly gossip: NodeGossip;
   readonly onProblems: (problems: readonly PeerProblem[]) => void;
@@ -57,8 +59,11 @@ export class PeerDiagnosis implements Startable {
 
   /** The gossip suspects a member, or has declared it dead. */
   suspect(nodeID: string): void {
-    const peer = this.#components.gossip.mesh?.nodes.find((node) => node.nodeID === nodeID);
-    if (peer !== undefined) this.#tunnel.suspect(peer);
+    const { gossip, nodeID: own } = this.#components;
+    const nodes = gossip.mesh?.nodes ?? [];
+    const peer = nodes.find((node) => node.nodeID === nodeID);
+    if (peer !== undefined && testersOf(peer, nodes).some((node) => node.nodeID === own))
+      this.#tunnel.suspect(peer);
   }
 
   problems(): readonly PeerProblem[] {
