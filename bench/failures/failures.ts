@@ -55,22 +55,27 @@ export async function benchFailures(
   progress: Progress,
 ): Promise<FailuresReport> {
   const count = options.isQuick ? ROUNDS_QUICK : ROUNDS;
-  const clusters: FailureResult[] = [];
-  for (const kind of KINDS) {
-    progress.part(`Failures: three managers with ${kind}`);
-    await using lab = await Lab.create({ hosts: 3, clients: 1, images: ["nginx"] });
-    const bench = new FailureBench(new Cluster(kind, lab.hosts), lab.client());
-    await bench.form();
-    const rounds = { crash: [] as FailureRound[], cut: [] as FailureRound[] };
-    for (let round = 1; round <= count; round++) {
-      for (const failure of FAILURES) {
-        progress.step(`${kind}: ${failure}, ${round} of ${count}`);
-        rounds[failure].push(await bench.round(failure));
-      }
+  progress.part("Failures: three managers with Weft, and three with Docker Swarm");
+  // Both clusters mostly wait.
+  return { clusters: await Promise.all(KINDS.map((kind) => measure(kind, count, progress))) };
+}
+
+async function measure(
+  kind: ClusterKind,
+  count: number,
+  progress: Progress,
+): Promise<FailureResult> {
+  await using lab = await Lab.create({ hosts: 3, clients: 1, images: ["nginx"] });
+  const bench = new FailureBench(new Cluster(kind, lab.hosts), lab.client());
+  await bench.form();
+  const rounds = { crash: [] as FailureRound[], cut: [] as FailureRound[] };
+  for (let round = 1; round <= count; round++) {
+    for (const failure of FAILURES) {
+      progress.step(`${kind}: ${failure}, ${round} of ${count}`);
+      rounds[failure].push(await bench.round(failure));
     }
-    clusters.push({ kind, rounds, notes: await bench.notes(rounds) });
   }
-  return { clusters };
+  return { kind, rounds, notes: await bench.notes(rounds) };
 }
 
 class FailureBench {

@@ -13,7 +13,8 @@ const WAIT_MS_MAX = 120_000;
 /** The time for a returned manager to open all its connections again. */
 const SETTLE_MS = 5_000;
 
-interface RawManager {
+interface RawNode {
+  readonly Spec?: { readonly Role?: string };
   readonly Description?: { readonly Hostname?: string };
   readonly ManagerStatus?: { readonly Leader?: boolean; readonly Reachability?: string };
 }
@@ -21,9 +22,10 @@ interface RawManager {
 /** Resolves when the leader reaches all managers. */
 export function leaderOf(cluster: Cluster): Promise<Host> {
   const look = async () => {
-    const nodes = (await cluster.call("GET", "/nodes")) as readonly RawManager[];
-    if (nodes.some((node) => node.ManagerStatus?.Reachability !== "reachable")) return undefined;
-    const leader = nodes.find((node) => node.ManagerStatus?.Leader === true);
+    const nodes = (await cluster.call("GET", "/nodes")) as readonly RawNode[];
+    const managers = nodes.filter(({ Spec }) => Spec?.Role === "manager");
+    if (managers.some((node) => node.ManagerStatus?.Reachability !== "reachable")) return undefined;
+    const leader = managers.find((node) => node.ManagerStatus?.Leader === true);
     return cluster.hosts.find(({ name }) => name === leader?.Description?.Hostname);
   };
   return until(look, { what: `a leader of ${cluster.kind}`, timeoutMs: WAIT_MS_MAX });
@@ -41,7 +43,7 @@ export async function timeElection(cluster: Cluster): Promise<number> {
   return ms;
 }
 
-async function timeFirstWrite(cluster: Cluster): Promise<number> {
+export async function timeFirstWrite(cluster: Cluster): Promise<number> {
   const start = performance.now();
   const accepted = Promise.withResolvers<true>();
   while (performance.now() - start < WAIT_MS_MAX) {

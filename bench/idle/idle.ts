@@ -1,21 +1,19 @@
 /** The part "idle": three managers of Weft and three of Docker Swarm without tasks, at the same time. */
-import { readFileSync } from "node:fs";
 import { setTimeout as pause } from "node:timers/promises";
-import type { Host } from "../../src/lab/host.ts";
 import { Lab } from "../../src/lab/lab.ts";
 import { Cluster, type ClusterKind } from "../control/cluster.ts";
 import { type Footprint, footprintOf } from "../control/footprint.ts";
+import { type Traffic, withTraffic } from "../control/traffic.ts";
 import type { Progress } from "../progress.ts";
 import { leaderOf, timeElection } from "./election.ts";
 
 const MANAGERS = 3;
-const SIZES = { settleMs: 60_000, restMs: 600_000, elections: 15 };
+/** An idle Engine collects garbage every two minutes, so the rest is a multiple of that. */
+const SIZES = { settleMs: 60_000, restMs: 240_000, elections: 7 };
 const SIZES_QUICK = { settleMs: 20_000, restMs: 60_000, elections: 1 };
 
-export interface IdleManager extends Footprint {
+export interface IdleManager extends Footprint, Traffic {
   readonly isLeader: boolean;
-  /** Sent and received on the LAN, with Ethernet's headers. */
-  readonly bytesPerSecond: number;
 }
 
 export interface IdleCluster {
@@ -60,18 +58,9 @@ export async function benchIdle(
 
 async function measureRest(cluster: Cluster, restMs: number): Promise<readonly IdleManager[]> {
   const leader = await leaderOf(cluster);
-  const managers = cluster.hosts.map(async (host) => {
-    const [before, start] = [trafficOf(host), performance.now()];
-    const footprint = await footprintOf(host, restMs);
-    const bytesPerSecond = ((trafficOf(host) - before) * 1_000) / (performance.now() - start);
-    return { ...footprint, isLeader: host === leader, bytesPerSecond };
-  });
+  const managers = cluster.hosts.map(async (host) => ({
+    ...(await withTraffic(host, () => footprintOf(host, restMs))),
+    isLeader: host === leader,
+  }));
   return await Promise.all(managers);
-}
-
-/** A device's line has eight counters for received packets, and eight for sent ones. Each group begins with the bytes. */
-function trafficOf(host: Host): number {
-  const devices = readFileSync(`/proc/${host.pid}/net/dev`, "utf8");
-  const counters = /^ *eth0: *(.*)$/m.exec(devices)?.[1]?.split(/ +/) ?? [];
-  return Number(counters[0]) + Number(counters[8]);
 }

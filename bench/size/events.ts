@@ -1,10 +1,9 @@
 /** An update, a dead worker and a lost leader, in a cluster whose services run. */
-import { randomUUID } from "node:crypto";
 import { setTimeout as pause } from "node:timers/promises";
 import { LabError } from "../../src/lab/errors.ts";
 import type { Host } from "../../src/lab/host.ts";
 import { type LoadCounts, startLoad } from "../../src/lab/load.ts";
-import type { Cluster } from "../control/cluster.ts";
+import { timeFirstWrite } from "../idle/election.ts";
 import { WEB } from "./deploy.ts";
 import type { Cost, LargeCluster } from "./large-cluster.ts";
 import { endedBetween, requireEnded, serving } from "./tasks.ts";
@@ -13,8 +12,6 @@ import { endedBetween, requireEnded, serving } from "./tasks.ts";
 const LOAD = { connections: 8, pauseMs: 100 };
 /** A new leader replaces the tasks of a node that has not connected within 20 s. */
 const AFTER_ELECTION_MS = 25_000;
-const WRITE_INTERVAL_MS = 100;
-const ELECTION_MS_MAX = 60_000;
 
 export type Requests = Pick<LoadCounts, "sent" | "failed" | "slowestMs">;
 
@@ -83,31 +80,15 @@ export async function crashLeader(cluster: LargeCluster): Promise<LostLeader> {
   const before = await api.tasks();
   const others = cluster.hosts.filter((host) => host.isUp && host !== leader);
   const result = await underRequests(cluster, others, async () => {
-    const start = performance.now();
     await leader.cut();
-    const [writtenAt] = await Promise.all([firstWriteAt(api), leader.crash()]);
+    const [firstWriteMs] = await Promise.all([timeFirstWrite(api), leader.crash()]);
     await pause(AFTER_ELECTION_MS);
-    return { firstWriteMs: writtenAt - start };
+    return { firstWriteMs };
   });
   const nodes = await api.nodes();
   const away = others.map(({ name }) => name).filter((name) => nodes.get(name)?.state !== "ready");
   if (away.length > 0) throw new LabError(`${away.join(", ")} did not find the new leader`);
   return { ...result, restartedTasks: endedBetween(before, await api.tasks()) };
-}
-
-/** Writes overlap, because one that was forwarded to the lost leader gets no answer. */
-async function firstWriteAt(api: Cluster): Promise<number> {
-  const deadline = performance.now() + ELECTION_MS_MAX;
-  const accepted = Promise.withResolvers<number>();
-  while (performance.now() < deadline) {
-    api.call("POST", "/configs/create", { Name: randomUUID(), Data: btoa("a") }).then(
-      () => accepted.resolve(performance.now()),
-      () => {}, // a later write takes its place
-    );
-    const at = await Promise.race([accepted.promise, pause(WRITE_INTERVAL_MS)]);
-    if (at !== undefined) return at;
-  }
-  throw new LabError(`${api.manager.name} accepts no write after the leader's loss`);
 }
 
 /** The client asks these hosts in turn, from before the work until each has had a request after it. */

@@ -5,6 +5,7 @@ import type { Lab } from "../../src/lab/lab.ts";
 import type { Machine } from "../../src/lab/machine.ts";
 import { until } from "../../src/lab/until.ts";
 import { Cluster } from "../control/cluster.ts";
+import { leaderOf } from "../idle/election.ts";
 import { type CPUTime, meterHosts } from "../starts/host-cpu.ts";
 import { prioritize } from "./priority.ts";
 
@@ -21,11 +22,6 @@ export interface Cost {
   readonly leaderCPUMs: number;
   /** The mean of all workers. */
   readonly workerCPUMs: number;
-}
-
-interface RawManager {
-  readonly Description?: { readonly Hostname?: string };
-  readonly ManagerStatus?: { readonly Leader?: boolean; readonly Reachability?: string };
 }
 
 export class LargeCluster {
@@ -65,7 +61,7 @@ export class LargeCluster {
       prioritize(host, "worker");
     }
     await new Cluster("Weft", lab.hosts).untilAllReady();
-    return new LargeCluster(lab, await until(() => leaderOf(core), { what: "a leader" }));
+    return new LargeCluster(lab, await leaderOf(core));
   }
 
   async until(look: () => Promise<boolean>, what: string): Promise<void> {
@@ -86,7 +82,7 @@ export class LargeCluster {
 
   /** After an election, the figures of the leader would be those of a follower. */
   async requireSameLeader(): Promise<void> {
-    const leader = await until(() => leaderOf(this.api), { what: "a leader" });
+    const leader = await leaderOf(this.api);
     if (leader === this.leader) return;
     throw new LabError(`${leader.name} has replaced the leader ${this.leader.name} by itself`);
   }
@@ -96,15 +92,6 @@ export class LargeCluster {
     const workersMs = this.workers.reduce((sum, host) => sum + ownMs(host), 0);
     return { leaderMs: ownMs(this.leader), workersMs };
   }
-}
-
-/** Undefined until the leader reaches all managers. */
-async function leaderOf(cluster: Cluster): Promise<Host | undefined> {
-  const nodes = (await cluster.call("GET", "/nodes")) as readonly RawManager[];
-  const reachable = nodes.filter((node) => node.ManagerStatus?.Reachability === "reachable");
-  if (reachable.length < MANAGERS) return undefined;
-  const leader = reachable.find((node) => node.ManagerStatus?.Leader === true);
-  return cluster.hosts.find(({ name }) => name === leader?.Description?.Hostname);
 }
 
 async function inTurns(hosts: readonly Host[], work: (host: Host) => Promise<void>): Promise<void> {

@@ -17,7 +17,6 @@ import {
 } from "./events.ts";
 import { type Cost, LargeCluster } from "./large-cluster.ts";
 import { type Rest, restOf } from "./rest.ts";
-import { renderSize } from "./table.ts";
 
 const PLAN = { nodes: [10, 30], services: 100, settleMs: 20_000, restMs: 40_000 };
 const PLAN_QUICK = { nodes: [5], services: 5, settleMs: 5_000, restMs: 10_000 };
@@ -45,12 +44,10 @@ export async function benchSize(
   const plan = isQuick ? PLAN_QUICK : PLAN;
   requireMemory(Math.max(...plan.nodes));
   const clusters: SizeResult[] = [];
-  for (const nodes of plan.nodes) {
+  // The largest comes first, because the machine may not carry it.
+  for (const nodes of plan.nodes.toReversed()) {
     progress.part(`Size: ${nodes} nodes with ${plan.services} services`);
-    clusters.push(await measure(nodes, plan, progress));
-    // These figures stay on the screen if a larger cluster fails.
-    if (nodes !== plan.nodes.at(-1))
-      progress.part(renderSize({ services: plan.services, clusters }));
+    clusters.unshift(await measure(nodes, plan, progress));
   }
   return { services: plan.services, clusters };
 }
