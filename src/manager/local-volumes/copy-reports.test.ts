@@ -114,6 +114,25 @@ test("a replica that its node still holds waits for a reconnecting node, and onl
   assert.deepEqual(outcome(cluster), ["n1:1"]);
 });
 
+test("the exits past a silent node name their price, and its copy is no leftover", async () => {
+  await using cluster = await stayingCluster(["n1", "n2"]);
+  await deploy(cluster, "db");
+  await connect(cluster, "n2", { localVolumes: ["data"], features: NODE_FEATURES }, []);
+  const diagnosis = () => {
+    const snapshot = cluster.store.view();
+    return JSON.stringify(diagnoser(snapshot, 0)(snapshot.get("service", "db") ?? assert.fail()));
+  };
+  assert.match(diagnosis(), /also exists on n2, where no task uses it/);
+  const [task = assert.fail()] = cluster.running("db");
+  await cluster.restart(() => markAllUnknown(cluster.store));
+  await cluster.endTask(task.id, "failed");
+  await report(cluster, "n1", written("a", 1), HELD);
+  assert.match(diagnosis(), /return data n1'\. Any newer data on n2 then stays behind/);
+  assert.doesNotMatch(diagnosis(), /no task uses it/);
+  await cluster.changeNode("n2", { state: "down" });
+  assert.match(diagnosis(), /forget data n2'\. That gives up any newer data there/);
+});
+
 test("a node that was already down holds only a replica that has left its stored node", async () => {
   await using cluster = await stayingCluster(["n1", "n2"]);
   await deploy(cluster, "db");

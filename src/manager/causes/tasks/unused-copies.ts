@@ -40,6 +40,9 @@ export function unusedCopies({ snapshot, service }: Subject): readonly Cause[] {
     !isCopyInUse(snapshot, volume, place.nodeID);
   const isAllowed = ({ node }: Copy) =>
     node !== undefined && meetsExpressions(taskTemplate.placement?.constraints, node);
+  // A node that has not reported may have the newest data.
+  const isLeftover = (copy: Copy) =>
+    isAllowed(copy) && copy.state !== "missing" && copy.node?.unreported === undefined;
   const lastSlot = Math.max(...live.map(({ slot }) => slot));
   const hasWrites = (copy: Copy) => {
     const record = recordOn(copy.node, copy.volume);
@@ -56,9 +59,7 @@ export function unusedCopies({ snapshot, service }: Subject): readonly Cause[] {
   return [...new Set(volumes)].flatMap((volume) => {
     const unused = copiesOf(snapshot, volume).filter(isUnused);
     const isHarmful = unused.some(hasWrites);
-    const copies = unused.filter(
-      isHarmful ? hasWrites : (copy) => isAllowed(copy) && copy.state !== "missing",
-    );
+    const copies = unused.filter(isHarmful ? hasWrites : isLeftover);
     const [first] = copies;
     if (first === undefined) return [];
     const mount = first.state === "missing" ? `${diskAdvice(first.place.name)} ` : "";
@@ -129,7 +130,7 @@ export function withoutReport(snapshot: Snapshot, task: Task): TaskCause | undef
       kind: "data-elsewhere",
       severity: "warning",
       problem: `the task may run without its data: ${namesOf(nodes)} has not reported on volume ${volume} since the manager's start`,
-      fix: `Start ${namesOf(nodes)}, or run 'weft doctor' there. To continue with the present copy, run ${choices.join(" and ")}.`,
+      fix: `Start ${namesOf(nodes)}, or run 'weft doctor' there. To continue with the present copy, run ${choices.join(" and ")}. That gives up any newer data there. After a mere power cut there is none.`,
     };
   }
   return undefined;

@@ -93,7 +93,7 @@ function awaitingReport(snapshot: Snapshot, task: Task, { volume }: Copy): TaskC
   const wayOut =
     home === undefined
       ? wayWithoutData(snapshot, task)
-      : ` To continue with the copy on ${home.name}, run ${choiceOf(snapshot, "return", { volume, place: home })}.`;
+      : ` To continue with the copy on ${home.name}, run ${choiceOf(snapshot, "return", { volume, place: home })}. Any newer data on ${names} then stays behind.`;
   return waitForData(
     `the task waits for a report from ${names} after the manager's start: volume ${volume} may have newer data there`,
     advice`Start ${names}, or run 'weft doctor' there.${wayOut}`,
