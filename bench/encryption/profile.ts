@@ -2,7 +2,7 @@
 
 export interface CipherFunction {
   readonly name: string;
-  /** Of all instructions. */
+  /** Its share of all instructions. */
   readonly percent: number;
 }
 

@@ -1,4 +1,4 @@
-/** What the guest measures and sends to the benchmark, one result for each system. Pure. */
+/** The results that the guest sends to the benchmark, one for each system. Pure. */
 import type { RequestKind } from "../emulator/requests.ts";
 import type { CipherFunction } from "./profile.ts";
 

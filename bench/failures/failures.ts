@@ -1,6 +1,6 @@
 /**
- * The part "failures": a host loses its power, or loses its network and gets it back, several times, with Weft
- * and with Docker's Swarm mode, each on three managers. The host is not the leader, whose loss the part "idle" times.
+ * The part "failures": one of three managers loses its power or its network, with Weft and with Docker's Swarm mode. It is
+ * not the leader, whose loss the part "idle" times.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { LabError } from "../../src/lab/errors.ts";

@@ -72,10 +72,10 @@ export async function askWithWrk(client: Place, target: Target, init: WrkInit): 
 
 export interface WrkResult {
   readonly requests: number;
-  /** Of all answers, with their headers and with the unfinished ones. */
+  /** The size of all answers, with their headers and with the unfinished ones. */
   readonly bytes: number;
   readonly durationUs: number;
-  /** Of all processors of the machine, in steps of 10 ms. */
+  /** The idle time of all the machine's processors, in steps of 10 ms. */
   readonly idleMs: number;
   readonly failed: number;
   /** Percentages, each with the latency in microseconds that this share of requests did not exceed. */

@@ -1,4 +1,4 @@
-/** What the label `weft.hold` does to a service's tasks. */
+/** The effect of the label `weft.hold` on a service's tasks. */
 import { LABELS } from "../labels/label-table.ts";
 import { isJob, type ServiceSpec } from "../objects.ts";
 
