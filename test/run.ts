@@ -70,6 +70,7 @@ const LONGEST_FIRST = [
   "test/netns/slow/proxy-releases.test.ts",
   "test/netns/slow/floating-flows.test.ts",
   "test/soak/slow/seed.test.ts",
+  "test/sim/slow/units.test.ts",
   ...[
     "manual",
     "floating",
@@ -98,7 +99,6 @@ const LONGEST_FIRST = [
   ".weft-lab/modules/dispatcher.test.ts",
   ".weft-lab/modules/agent.test.ts",
   "test/sim/cluster/seeds.test.ts",
-  "test/sim/cluster/units/units.test.ts",
 ];
 /** The directory for the generated files that import a module's tests. */
 const MODULE_FILES = ".weft-lab/modules";

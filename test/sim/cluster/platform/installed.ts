@@ -11,6 +11,6 @@ export function requireInstalled(): void {
   if (isInstalled) return;
   throw new Error(
     "the product was loaded without the simulated platform. Run cases with " +
-      "'node --test --test-name-pattern=NAME test/sim/cluster/units/units.test.ts'",
+      "'node --test --test-name-pattern=NAME test/sim/slow/units.test.ts'",
   );
 }

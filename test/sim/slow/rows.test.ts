@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { replayLine } from "../../runs/replay-line.ts";
 
 // The product has to load after the platform.
-const { play } = await import("./play.ts");
+const { play } = await import("../rows/play.ts");
 const { failureText } = await import("../cluster/report.ts");
 
 const SEEDS = 5;
