@@ -34,7 +34,7 @@ describe("host names", { skip: (await labUnavailable()) ?? false }, () => {
     swarm = await Swarm.create({ hosts: 2, images: ["nginx", "node"], ipv6: true });
     [n1, n2] = [swarm.host(1), swarm.host(2)];
     guide = new Guide("guides/host-names.md", swarm.lab, {
-      replace: { "-s -u": "-fs -u", hello: "shop" },
+      replace: { hello: "shop" },
     });
     if (!(await hasWireGuard())) return;
     await n1.dockerOk(["network", "rm", "ingress"], { stdin: "y\n" });

@@ -116,8 +116,7 @@ describe("the manual", { skip }, () => {
   it("connects services", () =>
     new Guide("guides/networks.md", swarm.lab, { repeat: /wget/ }).finish());
 
-  it("serves host names", () =>
-    new Guide("guides/host-names.md", swarm.lab, { replace: { "-s -u": "-fs -u" } }).finish());
+  it("serves host names", () => new Guide("guides/host-names.md", swarm.lab).finish());
 
   it("gets certificates", async () => {
     const { ip } = swarm.client();
