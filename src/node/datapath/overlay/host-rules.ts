@@ -61,7 +61,10 @@ function fromTunnel({ tunnelAddress, localAddress }: OverlayHost): string[] {
   ];
 }
 
-/** Frames of a network stay on its bridges and are not routed. They belong to no flow, so other packets skip the names. */
+/**
+ * Frames of a network stay on its bridges and are not routed. Conntrack ignores these frames. So the packets of established
+ * flows need no comparison of link names, which is costly.
+ */
 function guardForward(): string[] {
   return [
     "ct state established accept",

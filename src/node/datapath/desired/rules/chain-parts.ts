@@ -43,8 +43,8 @@ export function ofTunnel({ dataPathPort, vni }: Topology): string {
 }
 
 /**
- * Matches WireGuard's messages at the tunnels' port. They need no rule that guards a tunnel, because the kernel's VXLAN drops
- * packets without this flag (RFC 7348 §5).
+ * Matches packets at the tunnels' port that lack the flag for a valid VNI (RFC 7348 §5), such as WireGuard's messages. The
+ * kernel's VXLAN drops them, so they need no rule that guards a tunnel.
  */
 export function withoutVNI({ dataPathPort }: Pick<Topology, "dataPathPort">): string {
   return `udp dport ${dataPathPort} @th,64,8 & 8 == 0`;
