@@ -14,7 +14,7 @@ import type { System } from "./system.ts";
 /** Each machine of the lab has its own /opt and /etc. */
 const HOME = "/opt/laptop";
 /** The user's only programs. macOS has them too. Its awk is `original-awk` in Debian. */
-const PROGRAMS = `sh make git ssh cat dirname find grep mkdir rm sed uname ${DEBIAN_CLI}`;
+const PROGRAMS = `sh make git ssh cat dirname find grep mkdir readlink rm sed uname ${DEBIAN_CLI}`;
 const PREPARE = `mkdir -p ${HOME}/bin; cd ${HOME}
 for program in ${PROGRAMS}; do ln -s "$(command -v $program)" bin/; done
 ln -s /usr/bin/original-awk bin/awk
