@@ -11,8 +11,12 @@ for word in $(cat /proc/cmdline); do
   esac
 done
 export PATH=$root/node_modules/.bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root
+# The new /tmp would hide a clone that lies there.
+mount --bind "$root" /mnt
 mount -t tmpfs tmpfs /run
 mount -t tmpfs tmpfs /tmp
+[ -d "$root" ] || mount --bind --mkdir /mnt "$root"
+umount /mnt
 mkdir -p /dev/shm /dev/pts /lib/modules /tmp/compiled
 mount -t tmpfs tmpfs /dev/shm
 mount -t devpts devpts /dev/pts
