@@ -88,7 +88,9 @@ describe("a Docker Swarm of three managers", { skip: (await labUnavailable()) ??
     assert.match(stdout, /^shop_db: waits for n2: volume shop_data is there/m);
     assert.match(await secretOf(host(2)), SECRET_BYTES);
     await start("shop_web", "--back");
-    assert.match(await last.engineOk(["service", "ls"]), /shop_web .* 1\/1/);
+    // `service ls` may still count the last task of a host that has left.
+    const wanted = ["--filter", "desired-state=running", "--format", "{{.Node}} {{.CurrentState}}"];
+    assert.match(await last.engineOk(["service", "ps", ...wanted, "shop_web"]), /^n1 Running.*\n$/);
   });
 
   test("takes a host back from Weft, and then the service with its volume", async () => {
