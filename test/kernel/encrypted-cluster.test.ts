@@ -18,7 +18,7 @@ const OLD_SWARM = {
 /** To the second node's address in the ingress network. */
 const PING = ["ping", "-c", "3", "-W", "5", "-p", Buffer.from(TEXT).toString("hex"), "10.255.0.3"];
 /** The port is even, and the first keys need an odd one. */
-const ROUTER = `table inet router { chain out { type filter hook postrouting priority 0;
+const ROUTER = `table inet router { chain leaving { type filter hook postrouting priority 0;
   udp dport 4789 udp sport set 20000; }; }`;
 
 describe("an encrypted cluster on this kernel", { skip: (await labUnavailable()) ?? false }, () => {

@@ -249,7 +249,7 @@ for (const family of ["IPv4", "IPv6"] as const) {
     });
 
     it("a router that changes source ports is noted", { skip: without }, async () => {
-      const router = `table inet router { chain out { type filter hook postrouting priority 0;
+      const router = `table inet router { chain leaving { type filter hook postrouting priority 0;
         udp dport 4789 udp sport set 20001; }; }`;
       assert.deepEqual(await one.ask({ call: "changed ports" }), []);
       await two.ask({ call: "run", argv: ["nft", router] });

@@ -21,8 +21,8 @@ const COUNTERS = `table ip probe {
 }`;
 const FORWARDED_PORT = 81;
 const GATEWAY = `table ip gateway {
-  chain in { type nat hook prerouting priority -100; tcp dport ${FORWARDED_PORT} dnat to ${BEHIND}:80; }
-  chain out { type nat hook postrouting priority 100; ip daddr ${BEHIND} masquerade; }
+  chain arriving { type nat hook prerouting priority -100; tcp dport ${FORWARDED_PORT} dnat to ${BEHIND}:80; }
+  chain leaving { type nat hook postrouting priority 100; ip daddr ${BEHIND} masquerade; }
 }`;
 
 const skip = whyNot() || (!isLinuxSince(6, 2) && "streams take the VXLAN device before Linux 6.2");
