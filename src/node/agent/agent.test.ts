@@ -3,11 +3,11 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:f
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, it } from "node:test";
-import { SystemError } from "../../base/errors.ts";
 import type { NetworkID } from "../../base/ids.ts";
 import type { PortConfig, Task, TaskState } from "../../shared/cluster/objects.ts";
 import { makeOverlay, mapServices, withOverlays } from "../../shared/mesh/testing/mesh-parts.ts";
 import type { TaskLogMessage } from "../../shared/protocol/assignment.ts";
+import { IncompleteContainerError } from "../engine/engine.ts";
 import { FactTable } from "./facts.ts";
 import { STOPPED } from "./tasks/step.ts";
 import type { TaskSockets } from "./tasks/task-sockets.ts";
@@ -507,7 +507,7 @@ describe("a task on its node", () => {
     const half = engine.containerOf("t1")?.state.containerID;
     const start = engine.start.bind(engine);
     engine.start = async (containerID) => {
-      if (containerID === half) throw new SystemError("remote: no address was asked for: …");
+      if (containerID === half) throw new IncompleteContainerError("it has no address");
       await start(containerID);
     };
     await node.assign(makeTask("t1"));

@@ -4,6 +4,7 @@
  */
 
 import type { DiskSpace } from "../../base/disk/disk-space.ts";
+import { SystemError } from "../../base/errors.ts";
 import type {
   DNSConfig,
   FailedCheck,
@@ -22,6 +23,12 @@ import type { PluginRecords } from "../../shared/plugins/network-plugin.ts";
 
 /** A restarted Engine answers again within this time. After it, the node works on without the Engine. */
 export const ENGINE_AWAY_MS = 10_000;
+
+/**
+ * A container cannot start, but a new one could. Either its network was pruned, which a container that never ran does not
+ * prevent. Or the Engine or the daemon ended while it created the container, so the container has no address.
+ */
+export class IncompleteContainerError extends SystemError {}
 
 /** A container to create, without templates and with defaults filled in. */
 export interface ContainerConfig {
@@ -242,6 +249,7 @@ export interface Engine {
   pluginRecords(knownEndpoints: ReadonlySet<string>): Promise<PluginRecords>;
   /** Creates a container, or adopts an existing one of the same task. Resolves with its ID. */
   create(config: ContainerConfig): Promise<string>;
+  /** Throws `IncompleteContainerError` if the container must be created again. */
   start(containerID: string): Promise<void>;
   /**
    * Sends the stop signal, and kills after the grace period. Resolves when the container has ended, also if it had ended

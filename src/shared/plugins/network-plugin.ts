@@ -43,3 +43,5 @@ export interface PluginEndpoint {
 
 /** The plugin's refusal of an endpoint in an unknown network. The Engine passes on only this text. */
 export const UNKNOWN_NETWORK = "Weft's keeper has lost its record of this network";
+/** The plugin's refusal of a container without an address from the managers. The Engine passes on only this text. */
+export const NO_ADDRESS = "no address was requested";

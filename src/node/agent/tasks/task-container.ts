@@ -6,7 +6,7 @@ import type { Task } from "../../../shared/cluster/objects.ts";
 import { TASK_ERRORS } from "../../../shared/cluster/stored-texts.ts";
 import { logFieldsOf } from "../../../shared/cluster/tasks/task-names.ts";
 import type { TaskAssignment } from "../../../shared/protocol/assignment.ts";
-import type { ContainerState, Engine } from "../../engine/engine.ts";
+import { type ContainerState, type Engine, IncompleteContainerError } from "../../engine/engine.ts";
 import type { KeeperClient } from "../../keeper/protocol.ts";
 import type { CopyRecorder } from "../copy-recorder.ts";
 import type { NodePorts } from "../mesh/node-ports.ts";
@@ -21,12 +21,6 @@ import type { TaskWatches } from "./task-watches.ts";
 import type { TrafficWatch } from "./traffic-watch.ts";
 import { outdatedVolumeOf, requireVolumes } from "./volume-checks.ts";
 
-/**
- * Errors of a start after which the container must be created again. Either its network was pruned, which a container
- * that never ran does not prevent. Or the Engine or the daemon ended while it created the container, so the container
- * has no address.
- */
-const NETWORK_LOST = /\bnetwork \S+ not found|no address was asked for|was left incomplete/;
 /** The first pause before a restarted container gets its stop signal again. Each further one is twice as long. */
 const SIGNAL_AGAIN_MS = 1_000;
 
@@ -177,7 +171,7 @@ export class TaskContainer {
       if (isTemporary(error)) throw error;
       // The task got its order to stop meanwhile, so the failure does not matter.
       if (this.#machine.mustStop) return;
-      if (NETWORK_LOST.test(messageOf(error))) {
+      if (error instanceof IncompleteContainerError) {
         await this.prepare();
         throw new UnavailableError("its container had lost its network before it started", {
           cause: error,

@@ -5,9 +5,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { json } from "node:stream/consumers";
 import { it, type TestContext } from "node:test";
-import { ConflictError, SystemError, UnavailableError } from "../../../base/errors.ts";
+import { ConflictError, messageOf, SystemError, UnavailableError } from "../../../base/errors.ts";
 import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import { UNKNOWN_NETWORK } from "../../../shared/plugins/network-plugin.ts";
+import { requestAddress } from "../../keeper/plugin/ipam.ts";
+import { IncompleteContainerError } from "../engine.ts";
 import { FakeEngineSocket } from "../testing/fake-engine-socket.ts";
 import { DockerEngine } from "./docker-engine.ts";
 
@@ -145,6 +147,24 @@ it("a start that the Engine's own end or a new keeper cut short is tried again, 
   clock.advance(60_000);
   // An Engine that keeps running never removes a stale endpoint.
   await assert.rejects(engine.start("c1"), SystemError);
+  engine.close();
+});
+
+it("a container that has lost its network or its address is incomplete", async () => {
+  const refusal = await Promise.try(requestAddress, { poolID: "10.0.1.0/24", gateway: false }).then(
+    () => assert.fail("the keeper assigned an address"),
+    messageOf,
+  );
+  let message = "";
+  await using socket = await FakeEngineSocket.serve((_request, response) => {
+    response.statusCode = 500;
+    response.end(JSON.stringify({ message }));
+  });
+  const engine = new DockerEngine({ clock: new FakeClock() }, { socketPath: socket.socketPath });
+  for (message of ["network app not found", `remote: ${refusal}`])
+    await assert.rejects(engine.start("c1"), IncompleteContainerError, message);
+  message = 'exec: "network": executable file not found';
+  await assert.rejects(engine.start("c1"), { name: "SystemError" });
   engine.close();
 });
 
@@ -297,7 +317,7 @@ it("a container that a crashed daemon has not completed is not started", async (
   });
   const init = { socketPath: socket.socketPath, hostsDir };
   const engine = new DockerEngine({ clock: new FakeClock() }, init);
-  await assert.rejects(engine.start("c1"), /was left incomplete/);
+  await assert.rejects(engine.start("c1"), IncompleteContainerError);
   writeFileSync(Source, "127.0.0.1 localhost");
   await engine.start("c1");
   assert.equal(socket.asked.at(-1)?.call, "POST /containers/c1/start");

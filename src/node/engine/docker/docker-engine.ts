@@ -27,24 +27,26 @@ import {
   decodeInfo,
 } from "../../../shared/docker/engine-objects.ts";
 import {
+  NO_ADDRESS,
   PLUGIN_NAME,
   type PluginRecords,
   UNKNOWN_NETWORK,
 } from "../../../shared/plugins/network-plugin.ts";
-import type {
-  ContainerConfig,
-  ContainerNetwork,
-  ContainerState,
-  Engine,
-  EngineDescription,
-  EngineEvent,
-  EngineVolume,
-  EnsureImageInit,
-  FileOwner,
-  LogFrame,
-  LogOptions,
-  PlaceholderNetwork,
-  VolumeNames,
+import {
+  type ContainerConfig,
+  type ContainerNetwork,
+  type ContainerState,
+  type Engine,
+  type EngineDescription,
+  type EngineEvent,
+  type EngineVolume,
+  type EnsureImageInit,
+  type FileOwner,
+  IncompleteContainerError,
+  type LogFrame,
+  type LogOptions,
+  type PlaceholderNetwork,
+  type VolumeNames,
 } from "../engine.ts";
 import type { ImageStore } from "../image-store.ts";
 import { createBody, endpointConfigOf, inOrder } from "./container-create.ts";
@@ -71,6 +73,8 @@ import { PlaceholderNetworks } from "./placeholder-networks.ts";
 import { legacyPluginNames, PLUGIN_DIRECTORIES, type PluginDirectories } from "./plugin-address.ts";
 import { readPluginRecords } from "./plugin-records.ts";
 
+/** The Engine's refusal to start a container whose network was pruned. */
+const NETWORK_LOST = /\bnetwork \S+ not found/;
 /** Added to the grace period of a stop. Without its network driver the Engine waits 15 s on each call. */
 const STOP_MARGIN_MS = 120_000;
 /** Containers that cannot be inspected within this have the state from the Engine's list. */
@@ -271,6 +275,8 @@ export class DockerEngine implements Engine {
     } catch (error) {
       const [text, now] = [messageOf(error), this.#clock.monotonic()];
       if (text.includes(UNKNOWN_NETWORK)) throw new UnavailableError(text, { cause: error });
+      if (NETWORK_LOST.test(text) || text.includes(NO_ADDRESS))
+        throw new IncompleteContainerError(text, { cause: error });
       if (CUT_SHORT.test(text)) this.#cutShortAt = now;
       else if (!LEFT_BEHIND.test(text) || now - this.#cutShortAt >= ENDING_MS_MAX) throw error;
       // The container is not at fault, and starts when the Engine is back.
@@ -414,7 +420,7 @@ export class DockerEngine implements Engine {
     const { Mounts } = decodeContainer(await this.#inspect(containerID));
     const own = Mounts.find(({ Destination }) => isHostsPath(Destination));
     if (own === undefined || !(await this.#hosts.isEmpty(own.Source))) return;
-    throw new SystemError(`container ${containerID} was left incomplete`);
+    throw new IncompleteContainerError(`container ${containerID} was left incomplete`);
   }
 
   /** The tasks' containers. Removes the hosts files of tasks that have none. */

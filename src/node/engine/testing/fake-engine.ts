@@ -15,21 +15,22 @@ import type { FailedCheck, LocalNetwork } from "../../../shared/cluster/objects.
 import type { ContainerNames } from "../../../shared/cluster/tasks/task-names.ts";
 import { isLocalVolume } from "../../../shared/cluster/volumes/local-volumes.ts";
 import type { PluginRecords } from "../../../shared/plugins/network-plugin.ts";
-import type {
-  ContainerConfig,
-  ContainerEvent,
-  ContainerHealth,
-  ContainerState,
-  Engine,
-  EngineDescription,
-  EngineEvent,
-  EngineVolume,
-  EnsureImageInit,
-  FileOwner,
-  LogFrame,
-  LogOptions,
-  PlaceholderNetwork,
-  VolumeNames,
+import {
+  type ContainerConfig,
+  type ContainerEvent,
+  type ContainerHealth,
+  type ContainerState,
+  type Engine,
+  type EngineDescription,
+  type EngineEvent,
+  type EngineVolume,
+  type EnsureImageInit,
+  type FileOwner,
+  IncompleteContainerError,
+  type LogFrame,
+  type LogOptions,
+  type PlaceholderNetwork,
+  type VolumeNames,
 } from "../engine.ts";
 import { FakeEvents } from "./fake-events.ts";
 import { readFakeLog } from "./fake-log.ts";
@@ -237,7 +238,8 @@ export class FakeEngine implements Engine {
     const container = this.#get(containerID);
     if (container.state.phase === "running") return;
     const missing = config.networks?.find(({ name }) => !this.networks.has(name));
-    if (missing !== undefined) throw new NotFoundError(`network ${missing.name} not found`);
+    if (missing !== undefined)
+      throw new IncompleteContainerError(`network ${missing.name} not found`);
     const program = this.#program(config);
     if (program.startError !== undefined) {
       container.state = { ...container.state, error: program.startError, exitCode: 127 };

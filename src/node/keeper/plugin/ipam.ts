@@ -6,6 +6,7 @@ import { isIPv4, isIPv6 } from "node:net";
 import { InvalidParameterError } from "../../../base/errors.ts";
 import { isWithin } from "../../../base/net/ip-address.ts";
 import { TASK_GATEWAY, TASK_GATEWAY6 } from "../../../shared/mesh/kernel-names.ts";
+import { NO_ADDRESS } from "../../../shared/plugins/network-plugin.ts";
 
 /** For all routed networks. */
 const GATEWAYS = { ipv4: `${TASK_GATEWAY}/32`, ipv6: `${TASK_GATEWAY6}/128` } as const;
@@ -45,7 +46,7 @@ export function requestAddress({ poolID, address, gateway }: AddressRequest) {
   if (gateway && address === undefined) return { Address: NO_GATEWAY[family], Data: {} };
   if (address === undefined) {
     throw new InvalidParameterError(
-      "no address was requested: Weft's managers assign the addresses of this network, so only tasks of services can attach to it. Use another network for this container",
+      `${NO_ADDRESS}: Weft's managers assign the addresses of this network, so only tasks of services can attach to it. Use another network for this container`,
     );
   }
   if (!isWithin(address, subnet)) {
