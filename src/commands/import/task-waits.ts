@@ -4,6 +4,7 @@ import { type Clock, delay } from "../../base/clock.ts";
 import { UnavailableError } from "../../base/errors.ts";
 import { command } from "../../base/text/shell-command.ts";
 import type { EngineClient } from "../../node/engine/docker/engine-client.ts";
+import { isTaskError } from "../../shared/cluster/stored-texts.ts";
 import { decodeTasks, type SwarmTask } from "../../shared/docker/swarm-objects.ts";
 import { inspectService } from "./edit-service.ts";
 
@@ -150,7 +151,7 @@ export async function countTasks(
     ).length,
     problem,
     isUnplaced: wanted.some(
-      ({ Status }) => Status.State === "pending" && Status.Err?.startsWith("no suitable node"),
+      ({ Status }) => Status.State === "pending" && isTaskError("unplaced", Status.Err),
     ),
   };
 }

@@ -3,6 +3,7 @@ import { Readable } from "node:stream";
 import { test } from "node:test";
 import { FakeClock } from "../../base/testing/fake-clock.ts";
 import { frame } from "../../daemon/api/services/service-logs.ts";
+import { WORKERS_REFUSAL } from "../../shared/cluster/stored-texts.ts";
 import { followLog, type OpenLog } from "./task-log.ts";
 import type { LogMessage } from "./ui-state.ts";
 
@@ -70,7 +71,7 @@ test("a flood is read at a thousand lines a second", async () => {
 
 test("the page learns why it gets no log", async () => {
   const refusing = (message: string) => () => Promise.reject(new Error(message));
-  const worker = refusing("This node is not a swarm manager. Worker nodes can't be used to view");
+  const worker = refusing(WORKERS_REFUSAL);
   assert.match(String(await read(worker)), /served by a worker.*on a manager/);
   assert.match(String(await read(refusing("task x not found"))), /cannot be read: task x not/);
   assert.match(String(await read(undefined)), /--no-logs/);

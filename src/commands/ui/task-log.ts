@@ -6,6 +6,7 @@ import { defined } from "../../base/data/defined.ts";
 import { messageOf } from "../../base/errors.ts";
 import { demultiplex, terminalLines } from "../../node/engine/docker/log-frames.ts";
 import type { LogFrame } from "../../node/engine/engine.ts";
+import { isLogErrorLine, isWorkersRefusal } from "../../shared/cluster/stored-texts.ts";
 import type { LogLine, LogMessage } from "./ui-state.ts";
 
 /** Asks the daemon for a stream; rejects with its message. */
@@ -74,10 +75,6 @@ function end(reason: string): LogMessage {
   return { kind: "end", reason };
 }
 
-export function isWorkersRefusal(message: string): boolean {
-  return message.includes("Worker nodes can't be used");
-}
-
 function reasonOf(message: string): string {
   return isWorkersRefusal(message)
     ? "This page is served by a worker, and workers may not read logs. Run 'weft ui' on a manager."
@@ -93,8 +90,7 @@ function lineOf({ stream, data }: LogFrame): LogLine {
     return { stream, time, text: plainLogLine(rest.slice(details.length)), ...defined({ taskID }) };
   }
   // The daemon's own errors have no timestamp, and neither have the later parts of a terminal's long line.
-  const isError = whole.startsWith("Error grabbing logs: ");
-  return { stream: isError ? "system" : stream, time: "", text: plainLogLine(whole) };
+  return { stream: isLogErrorLine(whole) ? "system" : stream, time: "", text: plainLogLine(whole) };
 }
 
 /** Removes colours, control characters, and the marks that reverse the direction of text. */

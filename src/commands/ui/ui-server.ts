@@ -16,10 +16,11 @@ import { TLS_POLICY } from "../../base/net/tls-policy.ts";
 import type { TlsFiles } from "../../daemon/api/server/server.ts";
 import type { TraceAnswer } from "../../daemon/api/weft/trace/trace.ts";
 import type { VolumesAnswer } from "../../daemon/api/weft/volumes/volumes-answer.ts";
+import { isWorkersRefusal } from "../../shared/cluster/stored-texts.ts";
 import type { ClusterFeed } from "./cluster-feed.ts";
 import { readNodeLabels } from "./node-labels.ts";
 import { readSetup } from "./service-setup.ts";
-import { followLog, isWorkersRefusal, type OpenLog } from "./task-log.ts";
+import { followLog, type OpenLog } from "./task-log.ts";
 import type { FeedMessage } from "./ui-state.ts";
 
 export interface UIServerComponents {

@@ -1,5 +1,7 @@
 /** Applies all filters to one task, and explains why no node passes them. */
+
 import type { Node, Task } from "../../shared/cluster/objects.ts";
+import { TASK_ERRORS } from "../../shared/cluster/stored-texts.ts";
 import type { Snapshot } from "../store/store.ts";
 import { FILTERS, type Filter, type Obstacle } from "./filters.ts";
 import type { NodeInfo } from "./node-info.ts";
@@ -31,6 +33,7 @@ export class Pipeline {
       .filter(({ nodes }) => nodes.length > 0)
       .sort((a, b) => b.nodes.length - a.nodes.length)
       .map(({ filter, nodes }) => filter.explain(nodes));
-    return reasons.length === 0 ? "no suitable node" : `no suitable node (${reasons.join("; ")})`;
+    const { unplaced } = TASK_ERRORS;
+    return reasons.length === 0 ? unplaced : `${unplaced} (${reasons.join("; ")})`;
   }
 }

@@ -11,6 +11,7 @@ import {
   UnavailableError,
 } from "../../base/errors.ts";
 import type { NodeAvailability } from "../cluster/objects.ts";
+import { RefusedConnectionError } from "../protocol/rpc.ts";
 import { type KeyAndRequest, keyAndRequest, newKeyAndRequest } from "./certificate-request.ts";
 import { fetchRootCertificate, requestMembership } from "./client.ts";
 import { explainJoinFailure } from "./join-failure.ts";
@@ -109,7 +110,7 @@ async function untilAnswered(
         init.signal?.throwIfAborted();
         if (!isTemporary(error)) throw error;
         failure = explainJoinFailure(messageOf(error), addr);
-        if (!messageOf(error).includes("connection refused")) unanswered.push(error);
+        if (!(error instanceof RefusedConnectionError)) unanswered.push(error);
         // The host is up and has no manager. Waiting helps only if a manager is restarting.
         else if (unanswered.length === 0 && addr === init.remoteAddrs.at(-1)) throw error;
       }

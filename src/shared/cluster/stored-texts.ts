@@ -1,6 +1,6 @@
 /**
- * The only file that finds a kind in one of Weft's own sentences. Stored objects and nodes of 0.6.0 have these texts
- * without a kind, so the texts must not change. Give a new message a field with its kind instead.
+ * Finds a kind in Weft's own sentences. Stored objects, Docker's API and nodes of 0.6.0 have these texts without a kind,
+ * so the texts must not change. Give a new message a field with its kind instead.
  */
 import type { NetworkProblemKind } from "./objects/node.ts";
 
@@ -19,6 +19,7 @@ export function statusMessageKind(message = ""): keyof typeof STATUS_MESSAGES | 
 
 /** The beginnings of a task's error. */
 export const TASK_ERRORS = {
+  unplaced: "no suitable node",
   awaitsHome: "waiting for the node with its volume",
   localImage: "the pull failed, so the node's own image is used: ",
   startFailed: "starting container failed: ",
@@ -66,6 +67,24 @@ const PROXIED_PORTS = "; IPv6 clients are relayed, as nothing listens on IPv6 at
 export function withProxiedPortNames(message: string, names: string | undefined): string {
   const [before = ""] = message.split(PROXIED_PORTS);
   return names === undefined ? before : `${before}${PROXIED_PORTS} ${names}`;
+}
+
+export const WORKERS_REFUSAL =
+  "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run this command on a manager node or promote the current node to a manager.";
+
+export function isWorkersRefusal(message: string): boolean {
+  return message.includes(WORKERS_REFUSAL);
+}
+
+const LOG_ERROR = "Error grabbing logs: ";
+
+/** The line that ends a log which cannot be read any further. */
+export function logErrorLine(message: string): string {
+  return `${LOG_ERROR}${message}\n`;
+}
+
+export function isLogErrorLine(line: string): boolean {
+  return line.startsWith(LOG_ERROR);
 }
 
 /** Why a node cannot reserve a published port. */

@@ -194,13 +194,17 @@ const GO_NAMES: Readonly<Record<number, string>> = {
   [status.UNAUTHENTICATED]: "Unauthenticated",
 };
 
+/** The host is up, and nothing listens on the port. */
+export class RefusedConnectionError extends UnavailableError {}
+
 function fromGrpcError(error: unknown, addr: string): WeftError {
   const { code, details } = error as Partial<ServiceError>;
   if (code === undefined) return new SystemError(messageOf(error), { cause: error });
   const text =
     code === status.UNAVAILABLE ? connectionText(details ?? "", addr) : (details ?? "unknown");
   const message = `rpc error: code = ${GO_NAMES[code] ?? "Unknown"} desc = ${text}`;
-  const make = ERROR_OF_STATUS[code] ?? SystemError;
+  const isRefused = code === status.UNAVAILABLE && dialErrorOf(details ?? "") === "ECONNREFUSED";
+  const make = isRefused ? RefusedConnectionError : (ERROR_OF_STATUS[code] ?? SystemError);
   return new make(message, { cause: error });
 }
 
@@ -226,9 +230,14 @@ const SYSCALL_TEXTS: Readonly<Record<string, string>> = {
   ETIMEDOUT: "i/o timeout",
 };
 
+/** The system's error code of a failed connection, from the text of grpc-js. */
+function dialErrorOf(details: string): string | undefined {
+  return /connect (E[A-Z]+)/.exec(after(details, "Last error:"))?.[1];
+}
+
 /** The text of a failed connection in Docker's form (as in 20.10). */
 function connectionText(details: string, addr: string): string {
-  const dial = /connect (E[A-Z]+)/.exec(after(details, "Last error:"))?.[1];
+  const dial = dialErrorOf(details);
   if (dial !== undefined) {
     const why = SYSCALL_TEXTS[dial] ?? `connect: ${dial}`;
     return `connection error: desc = "transport: Error while dialing dial tcp ${addr}: ${why}"`;

@@ -1,11 +1,10 @@
 /** Gives handlers the cluster's state. On a worker they throw Docker's refusal. */
+
 import { UnavailableError } from "../../../base/errors.ts";
 import { NotLeaderError } from "../../../shared/cluster/not-leader.ts";
+import { WORKERS_REFUSAL } from "../../../shared/cluster/stored-texts.ts";
 import type { LocalNodeStatus, ManagerBackend } from "./backend.ts";
 import type { ApiContext } from "./call.ts";
-
-export const WORKERS_REFUSAL =
-  "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run this command on a manager node or promote the current node to a manager.";
 
 /** The refusal of a host that is in no cluster. */
 export class NoClusterError extends UnavailableError {}

@@ -1,4 +1,5 @@
 /** `/services/{id}/logs` and `/tasks/{id}/logs`: log lines of the tasks, from all nodes. */
+
 import { once } from "node:events";
 import type { ServerResponse } from "node:http";
 import { defined } from "../../../base/data/defined.ts";
@@ -7,6 +8,7 @@ import { newID } from "../../../base/ids.ts";
 import { findService, findTask } from "../../../manager/store/queries/finders.ts";
 import type { StoreEvent } from "../../../manager/store/store.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
+import { logErrorLine } from "../../../shared/cluster/stored-texts.ts";
 import type { LogSubscription, TaskLogMessage } from "../../../shared/protocol/assignment.ts";
 import type { ManagerBackend } from "../request/backend.ts";
 import { type Answer, type ApiCall, boolParam, param } from "../request/call.ts";
@@ -121,7 +123,7 @@ class LogStream {
 
   async #writeError(error: WeftError): Promise<void> {
     const { message } = rpcError("Unknown", error.message);
-    const line = Buffer.from(`Error grabbing logs: ${message}\n`);
+    const line = Buffer.from(logErrorLine(message));
     await writeAll(this.#call.response, this.#isTty ? line : frame("system", line));
   }
 

@@ -1,6 +1,7 @@
 /** Log lines of this node's tasks for `service logs`. */
 
 import { messageOf, NotFoundError } from "../../../base/errors.ts";
+import { logErrorLine } from "../../../shared/cluster/stored-texts.ts";
 import type { LogSubscription, TaskLogMessage } from "../../../shared/protocol/assignment.ts";
 import type { Engine, LogFrame } from "../../engine/engine.ts";
 import { merge } from "./merge.ts";
@@ -50,7 +51,7 @@ export class TaskLogs {
     } catch (error) {
       // The container was removed while its log was read, so the log is complete.
       if (signal.aborted || error instanceof NotFoundError) return;
-      const data = Buffer.from(`Error grabbing logs: ${messageOf(error)}\n`);
+      const data = Buffer.from(logErrorLine(messageOf(error)));
       yield { taskID, nodeID, stream: "stderr", timestamp, data };
     }
   }
