@@ -14,7 +14,7 @@ import { Loads } from "../soak/loads.ts";
 import * as does from "../soak/operations.ts";
 import { describeResult, totalsOf } from "../soak/report.ts";
 import { runOne } from "../soak/run.ts";
-import { unharmed } from "../support/load.ts";
+import { assertNoStall, unharmed } from "../support/load.ts";
 import { withoutPluginWaits } from "../support/plugin-waits.ts";
 import { type RunningTask, Swarm } from "../support/swarm.ts";
 import { tracesReturnTo } from "../support/traces.ts";
@@ -43,7 +43,7 @@ const PLANNED = [
  * hosts and kinds of clients.
  */
 const PACE = 8;
-/** Clients wait while a service's only task is replaced, which takes long on a busy machine. */
+/** Clients wait beyond the limit of a stall, so that a failure shows its length. */
 const PATIENCE_MS = 60_000;
 const NOTHING: does.Operation = { name: "nothing", planned: true, run: async () => {} };
 const FAILURE = does.together(does.killTask("web"), does.killTask("dns"));
@@ -68,7 +68,9 @@ describe("three hosts under load", { skip: (await labUnavailable()) ?? false }, 
       const result = await runOne(cluster, loads, operation);
       const lines = describeResult(result);
       for (const line of lines) context.diagnostic(line);
-      assert.equal(totalsOf([result]).failed, 0, lines.join("\n"));
+      const { failed, slowestMs } = totalsOf([result]);
+      assert.equal(failed, 0, lines.join("\n"));
+      assertNoStall(slowestMs);
     }
 
     for (const operation of PLANNED)
@@ -105,8 +107,7 @@ describe("three hosts under load", { skip: (await labUnavailable()) ?? false }, 
     test(`${FAILURE.name}: soon all requests are answered again`, async (context) => {
       const result = await runOne(cluster, loads, FAILURE);
       for (const line of describeResult(result)) context.diagnostic(line);
-      const afterwards = await runOne(cluster, loads, NOTHING);
-      assert.equal(totalsOf([afterwards]).failed, 0, describeResult(afterwards).join("\n"));
+      await harmless(context, NOTHING);
     });
   });
 

@@ -52,7 +52,12 @@ export async function unharmed(
   const counts = await Promise.all(running.map((load) => load.stop()));
   for (const { failed, retried, errors, slowestMs } of counts) {
     assert.deepEqual({ failed, retried, errors }, { failed: 0, retried: 0, errors: {} });
-    assert.ok(slowestMs <= waitMsMax, `a request waited ${slowestMs} ms, above ${waitMsMax} ms`);
+    assertNoStall(slowestMs, waitMsMax);
   }
   return counts;
+}
+
+/** A request that stalls is as good as lost, although a patient client gets its answer. */
+export function assertNoStall(slowestMs: number, waitMsMax = WAIT_MS_MAX): void {
+  assert.ok(slowestMs <= waitMsMax, `a request waited ${slowestMs} ms, above ${waitMsMax} ms`);
 }

@@ -10,6 +10,7 @@ import { startLoad } from "../../../src/lab/load.ts";
 import type { Machine } from "../../../src/lab/machine.ts";
 import { unixHttp } from "../../../src/lab/unix-http.ts";
 import { until } from "../../../src/lab/until.ts";
+import { assertNoStall } from "../../support/load.ts";
 import { type Swarm, weft } from "../../support/swarm.ts";
 
 const WEB = 8080;
@@ -128,8 +129,9 @@ export function healthAndDraining(swarmOf: () => Swarm): void {
     };
     await until(isDone, { what: "the update" });
     await load.more(50);
-    const { failed, errors } = load.progress();
+    const { failed, errors, slowestMs } = load.progress();
     assert.equal(failed, 0, JSON.stringify(errors));
+    assertNoStall(slowestMs);
     const answers = answersOfOld() - before;
     assert.ok(answers >= ANSWERS_IN_GRACE_MIN, `${answers} answers of the old task`);
     const findKill = () => /^(\d+) signal 9$/m.exec(signals.output())?.[1];
@@ -158,8 +160,9 @@ export function healthAndDraining(swarmOf: () => Swarm): void {
     await until(isStopped, { what: "a task to stop", timeoutMs: 2 * KEPT_GRACE_MS });
     assert.ok(performance.now() - askedAt < KEPT_GRACE_MS / 2);
     await load.more(16);
-    const { failed, errors } = load.progress();
+    const { failed, errors, slowestMs } = load.progress();
     assert.equal(failed, 0, JSON.stringify(errors));
+    assertNoStall(slowestMs);
     await swarm.remove("kept");
   });
 
