@@ -1,5 +1,4 @@
 /** Gives handlers the cluster's state. On a worker they throw Docker's refusal. */
-
 import { UnavailableError } from "../../../base/errors.ts";
 import { NotLeaderError } from "../../../shared/cluster/not-leader.ts";
 import { WORKERS_REFUSAL } from "../../../shared/cluster/stored-texts.ts";

@@ -1,5 +1,4 @@
 /** A worker notes which of its tasks ask it for what only managers answer, so that `weft why` can name them. */
-
 import type { IncomingMessage } from "node:http";
 import { messageOf } from "../../../base/errors.ts";
 import { peerOf } from "../../../kernel/system/peer-credentials.ts";

@@ -1,5 +1,4 @@
 /** `/services/{id}/logs` and `/tasks/{id}/logs`: log lines of the tasks, from all nodes. */
-
 import { once } from "node:events";
 import type { ServerResponse } from "node:http";
 import { defined } from "../../../base/data/defined.ts";

@@ -151,10 +151,8 @@ it("a start that the Engine's own end or a new keeper cut short is tried again, 
 });
 
 it("a container that has lost its network or its address is incomplete", async () => {
-  const refusal = await Promise.try(requestAddress, { poolID: "10.0.1.0/24", gateway: false }).then(
-    () => assert.fail("the keeper assigned an address"),
-    messageOf,
-  );
+  const ask = async () => requestAddress({ poolID: "10.0.1.0/24", gateway: false });
+  const refusal = await ask().then(() => assert.fail("the keeper assigned an address"), messageOf);
   let message = "";
   await using socket = await FakeEngineSocket.serve((_request, response) => {
     response.statusCode = 500;
