@@ -245,6 +245,14 @@ describe("a container in an overlay network", { skip: whyNot() }, () => {
     ]);
   });
 
+  it("cannot connect to that task again, although it had its MAC address", async () => {
+    // The kernel trusts a MAC address for at least 15 s.
+    const answers = addressesOf("e2").map((address) =>
+      web.ask({ protocol: "tcp", address, port: 80, deadlineMs: 15_000 }),
+    );
+    assert.deepEqual((await Promise.all(answers)).map(taskIn), ["EHOSTUNREACH", "EHOSTUNREACH"]);
+  });
+
   it("is reset there too if the task was lost while the daemon was away", async () => {
     const [address = ""] = addressesOf("c2");
     await serve();

@@ -14,7 +14,7 @@ import {
   type LinkNames,
   protocolOfRoute,
 } from "./decode-objects.ts";
-import type { AddressedLink, NetworkListing, Route } from "./network-objects.ts";
+import type { AddressedLink, Neighbour, NetworkListing, Route } from "./network-objects.ts";
 import { type ObjectName } from "./rtnetlink.ts";
 import { type Entry, IP_FAMILIES, RtnetlinkSocket, TRIES } from "./rtnetlink-socket.ts";
 
@@ -41,6 +41,14 @@ export async function listLinks(namespace?: string): Promise<readonly AddressedL
 export async function listRoutes(namespace?: string): Promise<readonly Route[]> {
   using socket = new RtnetlinkSocket(namespace);
   return await routesOf(socket, (await linksOf(socket)).names, undefined);
+}
+
+/** The neighbours that the kernel has resolved by itself, or is resolving. */
+export async function listLearnedNeighbours(namespace?: string): Promise<readonly Neighbour[]> {
+  using socket = new RtnetlinkSocket(namespace);
+  const { names } = await linksOf(socket);
+  const neighbours = await list(socket, "neighbour", [AF_UNSPEC], names, decodeNeighbour);
+  return neighbours.filter(({ isPermanent }) => !isPermanent);
 }
 
 async function linksOf(socket: RtnetlinkSocket) {

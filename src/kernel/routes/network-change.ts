@@ -78,7 +78,7 @@ export interface LocalRouteChange {
   readonly lifetimeS?: number;
 }
 
-/** A permanent neighbour. A deletion needs no `mac`. */
+/** A new neighbour is permanent. A deletion needs no `mac`. */
 export interface NeighbourChange {
   readonly kind: "neighbour.replace" | "neighbour.delete";
   readonly device: string;

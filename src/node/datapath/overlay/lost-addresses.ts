@@ -31,12 +31,11 @@ export function lostAddresses(
   return lost;
 }
 
-/** A container that has never used these addresses costs one lookup for each. */
 export async function resetClientsOf(
   kernel: SandboxKernel,
   lost: readonly string[],
 ): Promise<void> {
-  const used = lost.filter((address) => kernel.has(elementLookup(elementOf(directNote(address)))));
+  const used = usedAmong(kernel, lost);
   if (used.length === 0) return;
   // The rules cannot refuse a SYN, because it may be meant for the address' next task.
   await kernel.abortConnectsTo(used);
@@ -48,4 +47,21 @@ export async function resetClientsOf(
   const conntrack = await kernel.conntrack();
   await conntrack.resetSockets(sockets);
   if (isForwarding) await conntrack.releaseDirect(used);
+}
+
+/**
+ * A client often connects to the lost address again at once. While its kernel knows the MAC address, that `connect` can
+ * hang for two minutes. Without it, ARP fails within seconds. So the tunnel must have stopped answering ARP.
+ */
+export async function makeUnreachable(
+  kernel: SandboxKernel,
+  lost: readonly string[],
+): Promise<void> {
+  const used = usedAmong(kernel, lost);
+  if (used.length > 0) await kernel.forgetNeighbours(used);
+}
+
+/** A container that has never used these addresses costs one lookup for each. */
+function usedAmong(kernel: SandboxKernel, addresses: readonly string[]): readonly string[] {
+  return addresses.filter((address) => kernel.has(elementLookup(elementOf(directNote(address)))));
 }

@@ -193,6 +193,7 @@ export class OverlayDatapath {
     if (links.removals.length > 0) {
       this.#noteChange();
       await hostNetwork.remove(links.removals.flatMap(overlayChanges));
+      await this.#sandboxes.makeUnreachable(lost);
     }
     this.#actual = wanted;
     return drifts;

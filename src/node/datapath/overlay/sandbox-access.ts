@@ -8,6 +8,8 @@ import { ElementSocket } from "../../../kernel/nft/element-socket.ts";
 import { nftIn } from "../../../kernel/nft/open-nft.ts";
 import type { Table } from "../../../kernel/nft/ruleset.ts";
 import type { SocketEnds } from "../../../kernel/packets/raw-packet.ts";
+import { removeFromNetwork } from "../../../kernel/routes/change-network.ts";
+import { listLearnedNeighbours } from "../../../kernel/routes/list-network.ts";
 import type { SocketPhase } from "../../../kernel/sockets/socket-diag.ts";
 import { abortConnectsTo, tcpSocketsTo } from "../../../kernel/sockets/tcp-connections.ts";
 import { isNamespace, whenNamespace } from "../../../kernel/system/namespace-file.ts";
@@ -37,6 +39,8 @@ export interface SandboxKernel {
   conntrack(): Promise<Omit<ClientConntrack, "close">>;
   tcpSocketsTo(addresses: readonly string[], phase: SocketPhase): Promise<readonly SocketEnds[]>;
   abortConnectsTo(addresses: readonly string[]): Promise<void>;
+  /** The kernel has to ask for the MAC addresses of these addresses again. */
+  forgetNeighbours(addresses: readonly string[]): Promise<void>;
   closeSockets(): void;
 }
 
@@ -70,6 +74,13 @@ function kernelOf(path: string): SandboxKernel {
     conntrack: async () => (conntrack ??= await openConntrack(path)),
     tcpSocketsTo: (addresses, phase) => tcpSocketsTo(path, addresses, phase),
     abortConnectsTo: (addresses) => abortConnectsTo(path, addresses),
+    async forgetNeighbours(addresses) {
+      const forgotten = new Set(addresses);
+      const deletions = (await listLearnedNeighbours(path))
+        .filter(({ address }) => forgotten.has(address))
+        .map(({ device, address }) => ({ kind: "neighbour.delete", device, address }) as const);
+      await removeFromNetwork(deletions, path);
+    },
     closeSockets() {
       socket?.close();
       void conntrack?.close();

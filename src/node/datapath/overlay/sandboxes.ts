@@ -17,7 +17,7 @@ import type { Drift } from "../plan/drifts.ts";
 import { driftsOf, inContainer } from "../plan/drifts.ts";
 import { cleanUpAfterChange, cleanUpByWalks, noteEarlierFlows } from "./flow-cleanup.ts";
 import { notesIn, withoutNotes } from "./flow-notes.ts";
-import { resetClientsOf } from "./lost-addresses.ts";
+import { makeUnreachable, resetClientsOf } from "./lost-addresses.ts";
 import type { SandboxAccess, SandboxKernel } from "./sandbox-access.ts";
 import { type OutdatedNote, outdatedAmong } from "./sandbox-flows.ts";
 import {
@@ -125,6 +125,17 @@ export class Sandboxes {
       changes.push(this.#apply(sandbox, plans));
     }
     this.#pollLater();
+    await Promise.all(changes);
+  }
+
+  /** Lets new connections to the `lost` addresses fail soon. Call it after the tunnels have lost those neighbours. */
+  async makeUnreachable(lost: ReadonlyMap<string, readonly string[]>): Promise<void> {
+    const changes = [...lost].flatMap(([path, addresses]) => {
+      const sandbox = this.#sandboxes.get(path);
+      // A namespace without its rules has no notes, and its failure must stay among the problems.
+      if (sandbox?.actual === undefined) return [];
+      return this.#inTurn(sandbox, () => makeUnreachable(sandbox.kernel, addresses));
+    });
     await Promise.all(changes);
   }
 

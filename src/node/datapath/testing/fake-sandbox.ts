@@ -103,6 +103,9 @@ export class FakeSandbox implements SandboxKernel {
   /** The fake has no pending connects. */
   async abortConnectsTo(): Promise<void> {}
 
+  /** The fake has no neighbours. */
+  async forgetNeighbours(): Promise<void> {}
+
   closeSockets(): void {
     this.hasOpenSockets = false;
   }
