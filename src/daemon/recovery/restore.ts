@@ -2,7 +2,7 @@
 import { existsSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
-import { makePrivateDirectory } from "../../base/disk/files.ts";
+import { makePrivateDirectory, syncEntries } from "../../base/disk/files.ts";
 import { lockFile } from "../../base/disk/lock.ts";
 import { refuseUnreadable } from "../../base/disk/user-files.ts";
 import { ConflictError } from "../../base/errors.ts";
@@ -46,6 +46,7 @@ export async function restoreBackup(init: RestoreInit): Promise<CheckedBackup> {
       rmSync(join(dataDir, name), { recursive: true, force: true });
       renameSync(join(unpacked, name), join(dataDir, name));
     }
+    await syncEntries(dataDir);
     return backup;
   } finally {
     rmSync(unpacked, { recursive: true, force: true });

@@ -3,6 +3,7 @@ import { existsSync, readdirSync, rmSync } from "node:fs";
 import { rename, rm } from "node:fs/promises";
 import { basename, join } from "node:path";
 import type { Clock, Timer } from "../../base/clock.ts";
+import { syncEntries } from "../../base/disk/files.ts";
 import type { Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import { Serial } from "../../base/serial.ts";
@@ -105,6 +106,7 @@ export class AutomaticCopies implements Startable {
     await this.#store.copyTo(unfinished);
     const name = new Date(this.#clock.now()).toISOString();
     await rename(unfinished, join(copiesDirectory(this.#directory), name));
+    await syncEntries(copiesDirectory(this.#directory));
     const copies = copiesIn(this.#directory);
     // A copy with a later date is from a time when the clock was ahead. A repair would take it for the newest.
     const at = copies.findIndex((copy) => basename(copy) === name);

@@ -23,6 +23,7 @@ const MISTAKES = {
   "a backup in which the newer copy's node is down": `stay replicated ${ON_N2} off:n3 backup start:n3 move:n3 off:n3 restore wait start:n3`,
   "a forced cluster on a lagging manager": `stay replicated ${ON_N2} promote off:n3 move:n1 force:n3 start:n2 start:n1`,
   "a backup that is older than the service": `stay replicated backup ${ON_N2} restore-deploy wait start:n2`,
+  "a repair after a power cut that follows the first copy": "stay replicated deploy wait repair",
   "a drain beside an unreported node": `leave replicated backup ${ON_N2} restore-deploy wait drain:n1 activate:n1 drain:n3`,
   "a move while a disk is missing": "leave replicated deploy move:n2 unmount:n2 move:n3",
   "a snapshot beside a silent node":
