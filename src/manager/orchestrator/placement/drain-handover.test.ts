@@ -587,3 +587,27 @@ for (const [what, isFlapping, mounts, stays] of [
     assert.deepEqual([nodes, fewest()], [[stays], 1]);
   });
 }
+
+for (const order of ["stop-first", "start-first"] as const) {
+  for (const [how, change] of [
+    ["down", { state: "down" }],
+    ["drained", { availability: "drain" }],
+  ] as const) {
+    test(`with ${order}, a task whose only node is ${how} moves when its constraint is removed`, async () => {
+      await using cluster = await SimulatedCluster.of(["n1", "n2"]);
+      await cluster.createService({
+        ...PUBLISHED,
+        spec: { updateConfig: { parallelism: 1, order } },
+        task: { placement: { constraints: ["node.id==n1"] } },
+      });
+      await cluster.changeNode("n1", change);
+      await cluster.updateService("s", (spec) => ({
+        ...spec,
+        taskTemplate: { ...spec.taskTemplate, placement: {} },
+      }));
+      const after = await cluster.settle();
+      assert.equal(cluster.spread("s"), "n2:1");
+      assert.equal(after.tasksOfService("s").filter(isWanted).length, 1);
+    });
+  }
+}

@@ -474,3 +474,21 @@ test("a task waits no longer for a node that leaves while its Engine is away", a
   }
   assert.equal(cluster.spread("db"), "n2:1");
 });
+
+test("a database that was bound to its dead node runs once when its constraint is removed", async () => {
+  await using cluster = await database();
+  const constrain = (constraints: readonly string[]) =>
+    change(cluster, ({ taskTemplate }) => ({
+      taskTemplate: { ...taskTemplate, placement: { constraints } },
+    }));
+  await constrain(["node.id==n1"]);
+  await update(cluster);
+  await cluster.changeNode("n1", { state: "down" });
+  await cluster.advance(WAIT_MS);
+  await constrain([]);
+  await cluster.advance(WAIT_MS);
+  assert.equal(cluster.spread("db"), "n2:1");
+  await cluster.changeNode("n1", { state: "ready" });
+  await cluster.advance(WAIT_MS);
+  assert.equal(cluster.spread("db"), "n1:1");
+});

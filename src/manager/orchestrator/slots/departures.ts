@@ -68,7 +68,9 @@ function substitutesFor(context: SlotContext, slot: Slot, task: Task): readonly 
   if (slot.wanted.length === 1) return slot.wanted;
   const next = nextVersionOf(context, { kind: "successor", predecessor: task }).specVersion.index;
   return slot.wanted.filter((other) => {
-    if (other === task || other.specVersion.index === task.specVersion.index) return true;
+    // A change of the placement can outdate a successor without a node, although the task's own node meets it.
+    if (other.specVersion.index === task.specVersion.index)
+      return isDirty(context, task) || !isDirty(context, other);
     if (next === context.service.specVersion.index) return !isDirty(context, other);
     if (!isDirty(context, other)) return takesSlotSoon(context, slot, other);
     // A write that changes no task still raises the revision.
