@@ -259,6 +259,8 @@ describe("a running mesh", { skip: whyNot() }, () => {
     for (const command of [
       `link add vx type vxlan id 4096 dstport 4789 local ${CLIENT} remote ${H2} noudpcsum`,
       "addr add 10.255.0.12/32 dev vx",
+      // With an IPv6 address, the device would send packets of its own.
+      "link set vx addrgenmode none",
       "link set vx up",
       `neigh replace ${B2} lladdr ${mac} dev vx`,
       `route add ${B2} dev vx`,
