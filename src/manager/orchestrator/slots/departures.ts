@@ -68,7 +68,7 @@ function substitutesFor(context: SlotContext, slot: Slot, task: Task): readonly 
   if (slot.wanted.length === 1) return slot.wanted;
   const next = nextVersionOf(context, { kind: "successor", predecessor: task }).specVersion.index;
   return slot.wanted.filter((other) => {
-    // A change of the placement can outdate a successor without a node, although the task's own node meets it.
+    // After a change of the constraints, the task may still be up to date while its pending successor is not.
     if (other.specVersion.index === task.specVersion.index)
       return isDirty(context, task) || !isDirty(context, other);
     if (next === context.service.specVersion.index) return !isDirty(context, other);

@@ -50,8 +50,8 @@ export async function resetClientsOf(
 }
 
 /**
- * A client often connects to the lost address again at once. While its kernel knows the MAC address, that `connect` can
- * hang for two minutes. Without it, ARP fails within seconds. So the tunnel must have stopped answering ARP.
+ * Deletes the container's ARP entries of the lost addresses, so that a new `connect` fails within seconds. With an entry,
+ * it can hang for two minutes. The tunnel must have lost these neighbours already, or it would answer ARP for them.
  */
 export async function makeUnreachable(
   kernel: SandboxKernel,
