@@ -117,9 +117,7 @@ export class Moves {
 
   /** The host has the address and the client while `work` runs. It releases nothing, so no timer deletes its entries. */
   async serveBriefly(host: Host, address: string, work: () => Promise<unknown>): Promise<void> {
-    await host.handover({ step: "take", move: { address, from: undefined, isPlanned: false } });
-    await this.hold(host, address);
-    await host.handover({ step: "held" });
+    await this.#takeWithoutFlows(host, address);
     try {
       await work();
     } finally {
@@ -135,7 +133,7 @@ export class Moves {
     work: () => Promise<unknown>,
   ): Promise<void> {
     await host.handover({ step: "delay-resets", address });
-    await this.hold(host, address);
+    await this.#takeWithoutFlows(host, address);
     try {
       await work();
     } finally {
@@ -151,6 +149,13 @@ export class Moves {
 
   onClient(...command: string[]): Promise<string> {
     return inNamespace(this.#client, command);
+  }
+
+  /** A takeover cancels the timer of the host's last release. That timer would delete the entries of new connections. */
+  async #takeWithoutFlows(host: Host, address: string): Promise<void> {
+    await host.handover({ step: "take", move: { address, from: undefined, isPlanned: false } });
+    await this.hold(host, address);
+    await host.handover({ step: "held" });
   }
 }
 

@@ -262,7 +262,8 @@ for (const hook of ["newest", "none"] as const) {
         await clients.open(flowsTo([address], PORT, 1, ["talks"]));
         assert.match(await alone.run("nft", "list", "tables"), /weft_delay_/);
         await until(isReset, { what: "the reset" });
-        assert.equal((await clients.check())[1]?.outcome, "alive");
+        // The rules would delay this connection for 10 s if it had lost its entry.
+        assert.equal((await clients.check([], 5_000 * PATIENCE))[1]?.outcome, "alive");
       };
       try {
         await floating.moves.drawClient(alone, holder, address, work);
