@@ -208,17 +208,20 @@ describe("a damaged mesh", { skip: whyNot() }, () => {
     await load("delete table ip blocks");
   });
 
-  it("pauses between audits during many changes by other programs", async () => {
+  it("is not audited, and costs little, while an Engine starts and ends many containers", async () => {
+    const { namespace: container } = await lab.place("storm");
+    const auditsBefore = await host.rest();
     const cpuBefore = cpuSecondsOf(host.daemonPid);
     const startedAt = performance.now();
-    // Repeats the changes that an Engine makes for a container: links, bridge ports, addresses and rules.
     for (let round = 0; round < STORM_ROUNDS; round++) {
-      await inNamespace(host.namespace, ["ip", "-batch", "-"], STORM_LINKS);
+      await inNamespace(host.namespace, IP_FROM_STDIN, stormStarts(container));
       await inNamespace(host.namespace, NFT_FROM_STDIN, STORM_RULES);
+      await inNamespace(container, IP_FROM_STDIN, STORM_IN_CONTAINER);
     }
     const seconds = (performance.now() - startedAt) / 1000;
     const share = (cpuSecondsOf(host.daemonPid) - cpuBefore) / seconds;
     assert(share < SHARE_MAX, `${Math.round(share * 100)} % of a core in ${seconds.toFixed(1)} s`);
+    assert.equal(await host.rest(), auditsBefore);
     assert(await healing.isSound());
   });
 
@@ -240,16 +243,13 @@ describe("a damaged mesh", { skip: whyNot() }, () => {
 const BLOCKED = Array.from({ length: 20_000 }, (_, n) => `198.18.${n >> 8}.${n & 255}`);
 const BLOCK_LIST = `table ip blocks { set banned { type ipv4_addr; elements = { ${BLOCKED.join(", ")} }; }; }\n`;
 const STORM_ROUNDS = 30;
-const STORM_LINKS = Array.from({ length: 5 }, (_, index) => [
-  `link add storm${index} type veth peer name mrots${index}`,
-  `link set storm${index} master docker0 up`,
+const IP_FROM_STDIN = ["ip", "-batch", "-"];
+/** Only the container gets the address. A new address of the host would cause a review of all UDP flows. */
+const STORM_IN_CONTAINER = forFiveLinks((index) => [
   `addr add 10.99.${index}.1/24 dev mrots${index}`,
   `link set mrots${index} up`,
-  `link del storm${index}`,
-])
-  .flat()
-  .join("\n")
-  .concat("\n");
+  `link del mrots${index}`,
+]);
 const STORM_RULES = `add table ip storm
 add chain ip storm forward { type filter hook forward priority 5; }
 ${"add rule ip storm forward ip saddr 10.99.0.1 counter\n".repeat(20)}delete table ip storm
@@ -260,6 +260,19 @@ const FIGHT_MS = 4_000;
  * of it. auditor.test.ts has the exact shares, in virtual time.
  */
 const SHARE_MAX = 0.5;
+
+/** An Engine makes a pair of links on the host, adds one to its bridge, and moves the other one into the container. */
+function stormStarts(container: string): string {
+  return forFiveLinks((index) => [
+    `link add storm${index} type veth peer name mrots${index}`,
+    `link set storm${index} master docker0 up`,
+    `link set mrots${index} netns ${container}`,
+  ]);
+}
+
+function forFiveLinks(commands: (index: number) => readonly string[]): string {
+  return `${[0, 1, 2, 3, 4].flatMap(commands).join("\n")}\n`;
+}
 
 /** Processor time of a daemon and its finished tools. */
 function cpuSecondsOf(daemon: number): number {
