@@ -77,7 +77,7 @@ export function homesOf(snapshot: Snapshot, task: Task): readonly Node[] {
 }
 
 /** For each claimed volume, the copies with the task's data. A reader, a job or a new service needs that of a writer. */
-function neededCopiesOf(snapshot: Snapshot, task: Task): readonly (readonly Copy[])[] {
+export function neededCopiesOf(snapshot: Snapshot, task: Task): readonly (readonly Copy[])[] {
   return followedVolumesOf(task).flatMap(({ name }) => {
     const claimed = copiesOf(snapshot, name).filter(({ claims }) => claims.length > 0);
     const made = claimsMadeBy(task).find(({ volume }) => volume === name);

@@ -26,6 +26,9 @@ const MISTAKES = {
   "a repair after a power cut that follows the first copy": "stay replicated deploy wait repair",
   "a drain beside an unreported node": `leave replicated backup ${ON_N2} restore-deploy wait drain:n1 activate:n1 drain:n3`,
   "a move while a disk is missing": "leave replicated deploy move:n2 unmount:n2 move:n3",
+  "a drain of the last node": "leave replicated drain:n1 deploy stop-weft:n2 drain:n1 drain:n3",
+  "a new name while no node takes the task":
+    "leave replicated drain:n1 deploy stop-weft:n2 drain:n3 rename-stack",
   "a snapshot beside a silent node":
     "leave replicated deploy snapshot move:n3 stop-weft:n3 revert:n1",
   "a global service's missing disk": "stay global deploy unmount:n2 mount:n2",

@@ -9,7 +9,7 @@ import { attributeOf, unmetExpression } from "../../../shared/cluster/nodes/cons
 import { nodeStateOf, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Node, Task } from "../../../shared/cluster/objects.ts";
 import { phaseOf } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { placeOf } from "../../local-volumes/task-place.ts";
+import { neededCopiesOf, placeOf } from "../../local-volumes/task-place.ts";
 import type { Slot } from "../../orchestrator/slots/slots.ts";
 import { type Obstacle, unavailability } from "../../scheduler/filters.ts";
 import { Pipeline } from "../../scheduler/pipeline.ts";
@@ -20,7 +20,7 @@ import { type Cause, cause } from "../cause.ts";
 import { type Advice, advice, joinAdvice, update } from "../commands.ts";
 import { returnFix, returnOrRemovalFix } from "../nodes/node-causes.ts";
 import { isGlobal, isMeantForNoNode, nodeOf, type Subject } from "../subject.ts";
-import { namesOf, nodeName } from "../words.ts";
+import { namesOf, nodeName, someOf } from "../words.ts";
 import { closedCopyFix } from "./volume-causes.ts";
 
 /** A fix has the exits for this many copies. The next one names the others. */
@@ -47,13 +47,11 @@ export function placementCauses(subject: Subject): readonly Cause[] {
     // The obstacle is gone, and the scheduler is about to place the tasks.
     if (refusals.length === 0) return [];
     const subjectText = tasks[0]?.nodeID ? "its node cannot" : "no node can";
+    const dataNodes = dataNodesOf(snapshot, tasks[0] as Task);
+    const found = explained(subject, `${subjectText} take the task`, refusals, dataNodes);
     return cause({
-      ...explained(
-        subject,
-        `${subjectText} take the task`,
-        refusals,
-        dataNodesOf(snapshot, tasks[0] as Task),
-      ),
+      ...found,
+      problem: `${found.problem}${dataText(snapshot, tasks)}`,
       severity: "failing",
       taskIDs: tasks.map(({ id }) => id),
     });
@@ -107,6 +105,13 @@ function withoutAnyNode(subject: Subject): readonly Cause[] {
 function dataNodesOf(snapshot: Snapshot, task: Task): readonly Node[] {
   const place = placeOf(snapshot, { ...task, spec: { ...task.spec, placement: {} } });
   return place.kind === "run" ? place.nodes : [];
+}
+
+/** Continues a problem. The user has to know where the data is before they open a node for the task. */
+function dataText(snapshot: Snapshot, tasks: readonly Task[]): string {
+  const copies = tasks.flatMap((task) => neededCopiesOf(snapshot, task).flat());
+  const names = copies.map(({ volume, place }) => `${volume} on ${place.name}`);
+  return names.length === 0 ? "" : `; its data was written to volume ${someOf(names)}`;
 }
 
 /** The node that needs the least change. The user has excluded nodes with an unmet constraint on purpose. */

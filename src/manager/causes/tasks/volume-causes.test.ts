@@ -5,6 +5,7 @@ import {
   DATA,
   database,
   deploy,
+  listVolumes,
   READ_ONLY,
   remove,
   removeNode,
@@ -101,6 +102,22 @@ test("a task that stays names the node that it waits for", async () => {
   assert.deepEqual(problems(cluster), [
     `the task waits for n1, which has its volume data and cannot take it ${DRAINED}`,
   ]);
+});
+
+test("a task without any node names the copy with its data, also if that is missing", async () => {
+  await using cluster = await database();
+  await listVolumes(cluster, { n1: ["data"], n2: [] });
+  await cluster.changeNode("n2", { availability: "drain" });
+  await cluster.changeNode("n1", { availability: "drain" });
+  await deploy(cluster, "reader", {}, [READ_ONLY]);
+  await deploy(cluster, "other", {}, [{ ...DATA, source: "unwritten" }]);
+  const refused = "no node can take the task: the availability is drain on n1, n2";
+  const named = `${refused}; its data was written to volume data on n1`;
+  assert.deepEqual(problems(cluster), [named]);
+  assert.deepEqual(problems(cluster, "reader"), [named]);
+  assert.deepEqual(problems(cluster, "other"), [refused]);
+  await listVolumes(cluster, { n1: [] });
+  assert.deepEqual(problems(cluster), [named]);
 });
 
 /** Runs a job with the database's volume to its end. */
