@@ -212,8 +212,11 @@ describe("certificates of host names", { skip }, () => {
     const worker = swarm.host(2);
     // The archive of nginx' image has these words in OpenSSL's library.
     const grep = ["grep", "-rl", "--exclude-dir=images", "PRIVATE KEY", "/var/lib/weft"];
-    const found = await worker.execOk(grep);
-    assert.equal(found.trim(), "/var/lib/weft/certificates/swarm-node.key");
+    // grep fails if the daemon renames a file during the search.
+    await worker.pauseDaemon(async () => {
+      const found = await worker.execOk(grep);
+      assert.equal(found.trim(), "/var/lib/weft/certificates/swarm-node.key");
+    });
     const logs = swarm.hosts.map((host) => host.daemonLog());
     assert.match(logs.join(), /certificate issued/);
     assert.doesNotMatch(logs.join(), /PRIVATE KEY/);
