@@ -107,7 +107,7 @@ function dataNodesOf(snapshot: Snapshot, task: Task): readonly Node[] {
   return place.kind === "run" ? place.nodes : [];
 }
 
-/** Continues a problem. The user has to know where the data is before they open a node for the task. */
+/** Names the copies with the tasks' data, so that the user makes the right node available. The text follows the obstacles. */
 function dataText(snapshot: Snapshot, tasks: readonly Task[]): string {
   const copies = tasks.flatMap((task) => neededCopiesOf(snapshot, task).flat());
   const names = copies.map(({ volume, place }) => `${volume} on ${place.name}`);
