@@ -3,6 +3,8 @@
  * stderr, for journald and grep. Fields never contain secrets.
  */
 import { fstatSync } from "node:fs";
+import { defined } from "./data/defined.ts";
+import { placeOf, programmingErrorIn } from "./error-place.ts";
 
 export const LOG_LEVELS = ["debug", "info", "warn", "error"] as const;
 export type LogLevel = (typeof LOG_LEVELS)[number];
@@ -20,6 +22,8 @@ export interface LoggerInit {
   readonly level?: LogLevel | undefined;
   readonly room?: string;
   readonly write?: (line: string) => void;
+  /** Milliseconds, as in `Clock`. */
+  readonly monotonic?: () => number;
 }
 
 /**
@@ -33,30 +37,72 @@ const JOURNAL_LEVELS: Readonly<Record<LogLevel, string>> = {
   error: "<3>",
 };
 
+/** A repeated error is logged at most this often. Its next line counts the repeats that were left out. */
+const REPEAT_MS = 60_000;
+/** With more different errors, the oldest is forgotten, and its next repeat is logged. */
+const REPEATS_MAX = 256;
+
+type Repeats = Map<string, { readonly loggedAt: number; leftOut: number }>;
+
+/**
+ * Pass an error itself as a field, and not its message. An unexpected one then gets the field `at` with its place, and a
+ * programming error is at least a warning.
+ */
 export function createLogger(init: LoggerInit = {}): Logger {
+  return loggerOf(init, new Map());
+}
+
+function loggerOf(init: LoggerInit, repeats: Repeats): Logger {
   const write = init.write ?? ((line: string) => void process.stderr.write(line));
+  const { monotonic = () => performance.now() } = init;
   const isJournal = init.write === undefined && isStderrJournal();
   const threshold = LOG_LEVELS.indexOf(init.level ?? "info");
+  const room = init.room === undefined ? "" : ` room=${init.room}`;
   const log =
-    (level: LogLevel) =>
+    (given: LogLevel) =>
     (message: string, fields: LogFields = {}) => {
+      const error = Object.values(fields).find((value) => value instanceof Error);
+      const level = given !== "error" && programmingErrorIn(error) ? "warn" : given;
       if (LOG_LEVELS.indexOf(level) < threshold) return;
-      const room = init.room === undefined ? "" : ` room=${init.room}`;
-      const rest = Object.entries(fields).map(([key, value]) => ` ${key}=${formatValue(value)}`);
-      const time = new Date().toISOString();
+      const head = `level=${level}${room} msg=${JSON.stringify(message)}`;
+      const at = placeOf(error);
+      const rest = formatFields(fields);
+      // A programming error is the same one for each task or request that meets it.
+      const key = `${head}${programmingErrorIn(error) ? at : rest}`;
+      const leftOut = error && level !== "debug" ? admit(repeats, key, monotonic()) : 0;
+      if (leftOut === undefined) return;
+      const added = formatFields(defined({ repeats: leftOut || undefined, at }));
       const mark = isJournal ? JOURNAL_LEVELS[level] : "";
-      write(
-        `${mark}time=${time} level=${level}${room} msg=${JSON.stringify(message)}${rest.join("")}\n`,
-      );
+      write(`${mark}time=${new Date().toISOString()} ${head}${rest}${added}\n`);
     };
   return {
     debug: log("debug"),
     info: log("info"),
     warn: log("warn"),
     error: log("error"),
-    child: (room) =>
-      createLogger({ ...init, room: init.room === undefined ? room : `${init.room}.${room}` }),
+    child: (name) =>
+      loggerOf({ ...init, room: init.room === undefined ? name : `${init.room}.${name}` }, repeats),
   };
+}
+
+/** Returns how many lines with this key were left out before this one, or undefined if this one is left out too. */
+function admit(repeats: Repeats, key: string, now: number): number | undefined {
+  const known = repeats.get(key);
+  if (known !== undefined && now - known.loggedAt < REPEAT_MS) {
+    known.leftOut += 1;
+    return undefined;
+  }
+  repeats.delete(key);
+  const [oldest = ""] = repeats.keys();
+  if (repeats.size >= REPEATS_MAX) repeats.delete(oldest);
+  repeats.set(key, { loggedAt: now, leftOut: 0 });
+  return known?.leftOut ?? 0;
+}
+
+function formatFields(fields: LogFields): string {
+  return Object.entries(fields)
+    .map(([key, value]) => ` ${key}=${formatValue(value)}`)
+    .join("");
 }
 
 /** systemd names the file that the journal reads. A shell may have redirected this program's output. */

@@ -4,6 +4,7 @@ import { writeFileSync } from "node:fs";
 import { AssertionFault } from "../../base/assert.ts";
 import { keepProcessAlive } from "../../base/clock.ts";
 import { explainedFailure, fileFailure } from "../../base/disk/files.ts";
+import { messageWithPlace } from "../../base/error-place.ts";
 import { messageOf } from "../../base/errors.ts";
 import { installation } from "../../base/installation.ts";
 import { withoutRpcWords } from "../../base/text/rpc-words.ts";
@@ -72,9 +73,9 @@ async function runCommand(name: string, words: readonly string[]): Promise<numbe
     if (error instanceof AssertionFault) throw error;
     const hint =
       error instanceof UsageError ? `\nSee '${commandLine("weft", name, "--help")}'` : "";
-    process.stderr.write(
-      `weft ${name}: ${withoutRpcWords(messageOf(explainedFailure(error)))}${hint}\n`,
-    );
+    const describe = error instanceof UsageError ? messageOf : messageWithPlace;
+    const message = withoutRpcWords(describe(explainedFailure(error)));
+    process.stderr.write(`weft ${name}: ${message}${hint}\n`);
     return error instanceof UsageError ? 2 : 1;
   }
 }

@@ -1,6 +1,7 @@
 /** Messages stay short with ten thousand ports and a thousand nodes. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { SystemError } from "../../base/errors.ts";
 import { createLogger } from "../../base/logger.ts";
 import { diagnoser } from "../../manager/causes/diagnosis.ts";
 import { createMemoryStore } from "../../manager/store/testing/memory-store.ts";
@@ -45,7 +46,7 @@ test("a log line cuts a long value, and says how much is missing", () => {
   const lines: string[] = [];
   const long = "x".repeat(150_000);
   const log = createLogger({ write: (line) => lines.push(line) });
-  for (const value of [long, new Error(long), [long]]) log.warn("failed", { value });
+  for (const value of [long, new SystemError(long), [long]]) log.warn("failed", { value });
   assert.equal(lines.length, 3);
   for (const line of lines) assert.match(line, /^.{4000,4300}… \(14\d+ more characters\)"\n$/);
 });

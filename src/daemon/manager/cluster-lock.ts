@@ -172,7 +172,7 @@ export class ClusterLock implements Startable {
     const isDone = isShared && nextStep(keys.shared, this.#settings()) === undefined;
     const applying = isDone ? Promise.resolve() : this.apply();
     void applying
-      .catch((error: unknown) => log.debug("keys are not shared", { error: messageOf(error) }))
+      .catch((error: unknown) => log.debug("keys are not shared", { error }))
       .finally(() => {
         if (this.#stopped) return;
         this.#timer = clock.timer("lock", PERIOD_MS, () => this.#tick());

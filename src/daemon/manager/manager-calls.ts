@@ -1,9 +1,11 @@
 /** Weft's own calls between managers, for example to add or release one. Each call has its own connection. */
+
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { TLSSocket } from "node:tls";
 import * as v from "valibot";
 import { delay, systemClock } from "../../base/clock.ts";
-import { ForbiddenError, messageOf, UnavailableError, WeftError } from "../../base/errors.ts";
+import { messageWithPlace } from "../../base/error-place.ts";
+import { ForbiddenError, UnavailableError, WeftError } from "../../base/errors.ts";
 import { errorOfStatus, statusOf } from "../../base/net/http-status.ts";
 import type { StoreDigest } from "../../manager/etcd/digest.ts";
 import {
@@ -183,7 +185,7 @@ export async function answerCall(
     response.end(JSON.stringify(answer));
   } catch (error) {
     response.statusCode = error instanceof WeftError ? statusOf(error) : 500;
-    response.end(messageOf(error));
+    response.end(messageWithPlace(error));
   }
 }
 

@@ -3,7 +3,6 @@
  * changes only a node's role, so the next leader can continue if this one is lost.
  */
 import { type Clock, type Timer, within } from "../../base/clock.ts";
-import { messageOf } from "../../base/errors.ts";
 import { Reconciler, type Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { ManagerMember } from "../../manager/etcd/membership.ts";
@@ -63,8 +62,7 @@ export class ManagerMembers implements Startable {
     this.#participation = new Participation(components);
     this.#reconciler = new Reconciler({
       pass: () => this.#pass(),
-      onError: (error) =>
-        components.log.warn("the managers are not as their roles say", { error: messageOf(error) }),
+      onError: (error) => components.log.warn("the managers are not as their roles say", { error }),
     });
   }
 

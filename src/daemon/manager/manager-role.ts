@@ -7,7 +7,7 @@ import type { IncomingMessage } from "node:http";
 import { join } from "node:path";
 import type { TLSSocket } from "node:tls";
 import { type Clock, delay, within } from "../../base/clock.ts";
-import { messageOf, UnavailableError } from "../../base/errors.ts";
+import { UnavailableError } from "../../base/errors.ts";
 import { type Startable, stopAll } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Meters } from "../../base/metrics/meters.ts";
@@ -430,7 +430,7 @@ export class ManagerRole implements Startable {
       await this.#store.shrink(() => isOnlyManager(this.store.view()));
       await this.#phase.leader?.lock.apply();
     } catch (error) {
-      this.#components.log.warn("the store stays in etcd", { error: messageOf(error) });
+      this.#components.log.warn("the store stays in etcd", { error });
     }
     this.#phase.leader?.followMembers();
   }

@@ -156,7 +156,7 @@ export class ManagerStore {
       // No election follows, which would repeat a failed start.
       await this.#events.onLeading().catch((error: unknown) => {
         this.#components.log.warn("this manager cannot lead, and starts again", {
-          error: messageOf(error),
+          error,
         });
         this.#init.onStale();
       });

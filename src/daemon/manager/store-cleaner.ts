@@ -6,7 +6,6 @@ import { readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import { readIfPresent, writeFileAtomic } from "../../base/disk/files.ts";
-import { messageOf } from "../../base/errors.ts";
 import { Reconciler, type Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { ReplicatedStore } from "../../manager/etcd/replicated-store.ts";
@@ -46,7 +45,7 @@ export class StoreCleaner implements Startable {
       pass: () => this.#clean(),
       onError: (error) =>
         init.log.warn("this manager's files may have secrets that are not encrypted", {
-          error: messageOf(error),
+          error,
           retryMs: RETRY_MS,
         }),
     });

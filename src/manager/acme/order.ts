@@ -76,7 +76,7 @@ export async function orderCertificate(
     const all = [...new Set([...suspects, ...init.conditions().suspects])];
     attempt = { ...failedAttempt(record, attempt, error, clock.now()), suspects: all };
     await storeAttempt();
-    log.warn("no certificate is issued", { host, error: error.message });
+    log.warn("no certificate is issued", { host, error });
     return "failed";
   }
 }

@@ -3,7 +3,7 @@
  * from NEW to PENDING.
  */
 import type { Clock } from "../../base/clock.ts";
-import { InvalidParameterError, messageOf } from "../../base/errors.ts";
+import { InvalidParameterError } from "../../base/errors.ts";
 import { inTurns } from "../../base/in-parts.ts";
 import { Reconciler, type Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
@@ -45,7 +45,7 @@ export class Allocator implements Startable {
     this.#reconciler = new Reconciler({
       clock: components.clock,
       pass: () => this.#reconcile(),
-      onError: (error) => this.#log.error("allocation failed", { error: messageOf(error) }),
+      onError: (error) => this.#log.error("allocation failed", { error }),
     });
   }
 

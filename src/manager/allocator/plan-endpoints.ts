@@ -1,6 +1,6 @@
 /** Plans the endpoints of services: their ports and virtual IPs. */
 
-import { messageOf } from "../../base/errors.ts";
+import { messageWithPlace } from "../../base/error-place.ts";
 import { CHANGES_PER_PASS, OBJECTS_PER_PASS_MIN } from "../../base/time-budget.ts";
 import type { Service } from "../../shared/cluster/objects.ts";
 import { weightOf } from "../store/batches.ts";
@@ -78,6 +78,6 @@ export function orRefusal<T>(
   try {
     return work();
   } catch (error) {
-    return { kind: "refused", reason: `cannot be allocated: ${messageOf(error)}` };
+    return { kind: "refused", reason: `cannot be allocated: ${messageWithPlace(error)}` };
   }
 }

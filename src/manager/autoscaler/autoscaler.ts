@@ -4,7 +4,6 @@
  */
 import type { Clock, Timer } from "../../base/clock.ts";
 import { defined } from "../../base/data/defined.ts";
-import { messageOf } from "../../base/errors.ts";
 import { Reconciler, type Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
@@ -48,7 +47,7 @@ export class Autoscaler implements Startable {
       clock: components.clock,
       retryMs: SURVEY_MS,
       pass: () => this.#pass(),
-      onError: (error) => log.error("scaling failed", { error: messageOf(error) }),
+      onError: (error) => log.error("scaling failed", { error }),
     });
   }
 

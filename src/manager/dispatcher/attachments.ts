@@ -2,14 +2,15 @@
  * Attachments of users' own containers to the cluster's networks. A node requests one, the allocator assigns the addresses,
  * and the node gets the answer once it knows the network. Later the node gives the attachment back.
  */
+
 import { isIPv4 } from "node:net";
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { present } from "../../base/data/defined.ts";
+import { messageWithPlace } from "../../base/error-place.ts";
 import {
   ConflictError,
   ForbiddenError,
   InvalidParameterError,
-  messageOf,
   UnavailableError,
   WeftError,
 } from "../../base/errors.ts";
@@ -203,5 +204,5 @@ function checkNames({ containerName, aliases, address }: Attach): void {
 
 function refusal(question: number, error: unknown): AttachedInit {
   const code = error instanceof WeftError ? error.code : "system";
-  return { question, err: messageOf(error), code };
+  return { question, err: messageWithPlace(error), code };
 }

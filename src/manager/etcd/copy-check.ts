@@ -3,7 +3,7 @@
  * cheap. After a difference it reads all objects from etcd, which decides. The leader is treated like any other manager.
  */
 import { type Clock, type Timer } from "../../base/clock.ts";
-import { messageOf, UnavailableError } from "../../base/errors.ts";
+import { UnavailableError } from "../../base/errors.ts";
 import { inTurns } from "../../base/in-parts.ts";
 import type { Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
@@ -46,7 +46,7 @@ export class CopyCheck implements Startable {
     if (this.#isStopped) return;
     this.#timer = clock.timer("digests", PERIOD_MS, () => {
       void this.check()
-        .catch((error: unknown) => log.debug("etcd was not compared", { error: messageOf(error) }))
+        .catch((error: unknown) => log.debug("etcd was not compared", { error }))
         .finally(() => this.start());
     });
   }
@@ -87,7 +87,7 @@ export class CopyCheck implements Startable {
       meters?.comparisons.add();
       return !isSame;
     } catch (error) {
-      log.debug("a manager was not compared", { nodeID, error: messageOf(error) });
+      log.debug("a manager was not compared", { nodeID, error });
       return false;
     }
   }

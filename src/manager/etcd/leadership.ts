@@ -151,7 +151,7 @@ export class Leadership implements Startable {
       log.info("this manager leads the cluster");
       await onGained();
     } catch (error) {
-      log.debug("this manager does not lead", { error: messageOf(error) });
+      log.debug("this manager does not lead", { error });
       const unknownMs = this.#init.clock.monotonic() - this.#answeredAt;
       const isSlow =
         error instanceof StatusError && unknownMs < Math.max(UNKNOWN_MS_MAX, electionMs);

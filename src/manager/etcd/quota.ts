@@ -87,9 +87,7 @@ export class Quota implements Startable {
     if (this.#stopped.signal.aborted) return;
     this.#timer = clock.timer("quota", PERIOD_MS, () => {
       void this.check()
-        .catch((error: unknown) =>
-          log.debug("etcd's size is not checked", { error: messageOf(error) }),
-        )
+        .catch((error: unknown) => log.debug("etcd's size is not checked", { error }))
         .finally(() => this.start());
     });
   }

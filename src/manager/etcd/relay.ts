@@ -9,7 +9,6 @@ import { createServer, connect as dial, type Server } from "node:net";
 import { join } from "node:path";
 import type { Duplex } from "node:stream";
 import { type Clock, type Timer } from "../../base/clock.ts";
-import { messageOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import { peerSocket } from "./etcd-member.ts";
 
@@ -125,7 +124,7 @@ export class Relay {
       this.#join(remote, local, nodeID);
     } catch (error) {
       hasFailed();
-      log.debug("manager not reached", { nodeID, error: messageOf(error) });
+      log.debug("manager not reached", { nodeID, error });
       local.destroy();
     }
   }

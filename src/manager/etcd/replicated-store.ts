@@ -6,7 +6,7 @@
 import { rmSync } from "node:fs";
 import type { TLSSocket } from "node:tls";
 import { type Clock, delay, within } from "../../base/clock.ts";
-import { messageOf, SystemError, UnavailableError } from "../../base/errors.ts";
+import { SystemError, UnavailableError } from "../../base/errors.ts";
 import { type Startable, stopAll } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Meters } from "../../base/metrics/meters.ts";
@@ -416,7 +416,7 @@ export class ReplicatedStore implements Startable {
       try {
         return await this.membership.storeVotes();
       } catch (error) {
-        log.debug("etcd's members are not stored again yet", { error: messageOf(error) });
+        log.debug("etcd's members are not stored again yet", { error });
       }
     }
   }
@@ -452,7 +452,7 @@ export class ReplicatedStore implements Startable {
       } catch (error) {
         signal.throwIfAborted();
         if (error instanceof MissingKeyError) await this.#init.onMissingKey().catch(() => {});
-        log.debug("the store cannot be read yet", { error: messageOf(error) });
+        log.debug("the store cannot be read yet", { error });
         await delay(clock, "store", OPEN_AGAIN_MS, signal);
       }
     }

@@ -2,7 +2,6 @@
 
 import type { Clock } from "../../base/clock.ts";
 import { onceForEach } from "../../base/data/memo.ts";
-import { messageOf } from "../../base/errors.ts";
 import { Reconciler, type Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Task } from "../../shared/cluster/objects.ts";
@@ -45,7 +44,7 @@ export class ClaimKeeper implements Startable {
         });
         this.#isFirst = false;
       },
-      onError: (error) => log.error("cannot record where volumes are", { error: messageOf(error) }),
+      onError: (error) => log.error("cannot record where volumes are", { error }),
     });
   }
 

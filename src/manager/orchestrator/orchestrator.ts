@@ -62,7 +62,7 @@ export class Orchestrator implements Startable {
     this.#reconciler = new Reconciler({
       clock: components.clock,
       pass: () => this.#reconcile(),
-      onError: (error) => this.#log.error("orchestration failed", { error: messageOf(error) }),
+      onError: (error) => this.#log.error("orchestration failed", { error }),
     });
   }
 

@@ -3,7 +3,6 @@
  * writes no task: the orchestrator carries each move out (`orchestrator/placement/trial.ts`).
  */
 import type { Clock, Timer } from "../../base/clock.ts";
-import { messageOf } from "../../base/errors.ts";
 import { newID } from "../../base/ids.ts";
 import { inTurns } from "../../base/in-parts.ts";
 import { Reconciler, type Startable } from "../../base/lifecycle.ts";
@@ -60,7 +59,7 @@ export class Rebalancer implements Startable {
     this.#reconciler = new Reconciler({
       clock,
       pass: () => this.#reconcile(),
-      onError: (error) => this.#log.error("rebalancing failed", { error: messageOf(error) }),
+      onError: (error) => this.#log.error("rebalancing failed", { error }),
     });
   }
 

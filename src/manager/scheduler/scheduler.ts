@@ -1,7 +1,6 @@
 /** The scheduler's loop. It assigns nodes to pending tasks, or records why there is none. */
 
 import type { Clock, Timer } from "../../base/clock.ts";
-import { messageOf } from "../../base/errors.ts";
 import { Reconciler, type Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import { passBudget } from "../../base/time-budget.ts";
@@ -45,7 +44,7 @@ export class Scheduler implements Startable {
     this.#reconciler = new Reconciler({
       clock: components.clock,
       pass: () => this.#reconcile(),
-      onError: (error) => this.#log.error("scheduling failed", { error: messageOf(error) }),
+      onError: (error) => this.#log.error("scheduling failed", { error }),
     });
   }
 

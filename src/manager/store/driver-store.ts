@@ -203,7 +203,7 @@ export class DriverStore implements Store {
         await this.#commit(group);
       } catch (error) {
         if (error instanceof AssertionFault) throw error;
-        this.#logFailure(messageOf(error), group.length);
+        this.#logFailure(error, group.length);
         for (const pending of group) pending.reject(error);
       }
     }
@@ -212,11 +212,11 @@ export class DriverStore implements Store {
   }
 
   /** On a full disk every write fails with the same error, which is logged once a minute. */
-  #logFailure(error: string, writes: number): void {
-    const now = this.#clock.monotonic();
-    if (this.#lastFailure?.error === error && now - this.#lastFailure.loggedAt < FAILED_AGAIN_MS)
+  #logFailure(error: unknown, writes: number): void {
+    const [text, now] = [messageOf(error), this.#clock.monotonic()];
+    if (this.#lastFailure?.error === text && now - this.#lastFailure.loggedAt < FAILED_AGAIN_MS)
       return;
-    this.#lastFailure = { error, loggedAt: now };
+    this.#lastFailure = { error: text, loggedAt: now };
     this.#log.error("store commit failed", { error, writes });
   }
 

@@ -1,6 +1,5 @@
 /** Ends the moves whose command has gone, and the marks whose volume has. */
 import type { Clock, Timer } from "../../base/clock.ts";
-import { messageOf } from "../../base/errors.ts";
 import { Reconciler, type Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { UnusableCopy, VolumeMove } from "../../shared/cluster/objects.ts";
@@ -38,7 +37,7 @@ export class MoveReaper implements Startable {
     this.#reconciler = new Reconciler({
       clock,
       pass: () => store.update((tx) => this.#reap(tx)),
-      onError: (error) => log.error("cannot end the move of a volume", { error: messageOf(error) }),
+      onError: (error) => log.error("cannot end the move of a volume", { error }),
     });
   }
 

@@ -140,7 +140,11 @@ export class VolumeController implements Startable {
       this.#jobs.delete(volume.id);
     } catch (error) {
       const problem = `cannot be ${PARTICIPLES[step.kind]}: ${messageOf(error)}`;
-      this.#log.warn("a volume's plugin fails", { volume: volume.spec.name, problem });
+      this.#log.warn("a volume's plugin fails", {
+        volume: volume.spec.name,
+        step: step.kind,
+        error,
+      });
       await this.#writeProblem(volume.id, problem);
       const delayMs = Math.min(RETRY_MS_MAX, RETRY_MS * 2 ** job.failures);
       job.failures += 1;

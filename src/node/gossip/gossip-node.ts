@@ -7,7 +7,7 @@ import type { Duplex } from "node:stream";
 import { unreachable } from "../../base/assert.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
 import { present } from "../../base/data/defined.ts";
-import { messageOf, UnavailableError } from "../../base/errors.ts";
+import { UnavailableError } from "../../base/errors.ts";
 import type { Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Random } from "../../base/random.ts";
@@ -513,7 +513,7 @@ export class GossipNode extends EventEmitter<GossipEvents> implements Startable 
     if (this.#problemsLogged.size >= PROBLEMS_LOGGED_MAX) return;
     this.#problemsLogged.delete(key);
     this.#problemsLogged.set(key, now);
-    const reason = error === undefined ? {} : { reason: messageOf(error) };
+    const reason = error === undefined ? {} : { reason: error };
     this.#log.warn(message, { ...present({ place }), ...reason });
   }
 }

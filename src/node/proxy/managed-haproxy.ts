@@ -133,6 +133,7 @@ export class ManagedHAProxy implements HttpProxy {
       if (this.#isStopped) return;
       const problems: ProxyProblem[] = [];
       await this.#pass(this.#view, problems).catch((error: unknown) => {
+        this.#init.log.debug("the proxy's pass failed", { error });
         problems.push({ kind: "failed", message: messageOf(error) });
       });
       this.#report(problems);

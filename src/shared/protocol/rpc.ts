@@ -2,6 +2,7 @@
  * Connects the descriptors of protobuf-es with grpc-js: service definitions for the server, a typed client for the nodes,
  * and the translation of errors.
  */
+
 import type { DescMethod, DescService, MessageShape } from "@bufbuild/protobuf";
 import {
   ChannelCredentials,
@@ -16,6 +17,7 @@ import {
   status,
 } from "@grpc/grpc-js";
 import { defined } from "../../base/data/defined.ts";
+import { messageWithPlace } from "../../base/error-place.ts";
 import {
   ConflictError,
   ForbiddenError,
@@ -147,7 +149,7 @@ export class RpcClient {
  */
 export function toGrpcError(error: unknown): Partial<ServiceError> & { code: status } {
   const code = error instanceof WeftError ? STATUS_OF_CODE[error.code] : status.INTERNAL;
-  return { code, details: messageOf(error).toWellFormed() };
+  return { code, details: messageWithPlace(error).toWellFormed() };
 }
 
 const STATUS_OF_CODE: Record<WeftError["code"], status> = {

@@ -1,7 +1,9 @@
 /** Reads request bodies, and writes JSON and errors in Docker's format. */
+
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { pipeline } from "node:stream/promises";
-import { InvalidParameterError, messageOf } from "../../../base/errors.ts";
+import { messageWithPlace } from "../../../base/error-place.ts";
+import { InvalidParameterError } from "../../../base/errors.ts";
 import { statusOf } from "../../../base/net/http-status.ts";
 import { batchesOf } from "../../../manager/store/batches.ts";
 
@@ -76,5 +78,5 @@ function* listInParts(list: readonly unknown[]): Generator<string> {
 
 /** Answers `{"message": …}` with the status of the error's class. */
 export function sendError(response: ServerResponse, error: unknown): void {
-  sendJson(response, statusOf(error), { message: messageOf(error) });
+  sendJson(response, statusOf(error), { message: messageWithPlace(error) });
 }

@@ -1,5 +1,4 @@
 /** `/_ping`: Docker's CLI asks here before each command, and speaks the API version that it reads. */
-import { messageOf } from "../../../base/errors.ts";
 import { COMMON_API_VERSION } from "../engine/engine-version.ts";
 import type { LocalNodeStatus } from "../request/backend.ts";
 import { type Answer, type ApiCall, passOn } from "../request/call.ts";
@@ -43,7 +42,7 @@ async function askEngine({ context, url, request, signal }: ApiCall) {
     return answer.status === 200 ? answer : undefined;
   } catch (error) {
     context.log.debug("the local Docker Engine does not answer a ping", {
-      error: messageOf(error),
+      error,
     });
     return undefined;
   } finally {

@@ -118,10 +118,9 @@ export class ImageBroker {
       response.writeHead(200, { [SIZE_HEADER]: sizeBytes }).flushHeaders();
       await pipeline(stream, response);
     } catch (error) {
-      const reason = messageOf(error);
-      this.#components.log.debug("an image was not passed on", { nodeID: receiverID, reason });
+      this.#components.log.debug("an image was not passed on", { nodeID: receiverID, error });
       if (response.headersSent) response.destroy();
-      else response.writeHead(statusOf(error)).end(reason);
+      else response.writeHead(statusOf(error)).end(messageOf(error));
     } finally {
       this.#transfers.delete(transferID);
     }

@@ -1,6 +1,5 @@
 /** Deletes the old versions of secrets and configs that nothing refers to. */
 import type { Clock } from "../../../base/clock.ts";
-import { messageOf } from "../../../base/errors.ts";
 import { Reconciler, type Startable } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
 import { CHANGES_PER_PASS } from "../../../base/time-budget.ts";
@@ -31,8 +30,7 @@ export class PayloadReaper implements Startable {
       clock,
       // Planned inside the transaction, because a request may begin to use an old version at any time.
       pass: () => store.update(deleteUnused),
-      onError: (error) =>
-        log.error("cannot delete old versions of secrets and configs", { error: messageOf(error) }),
+      onError: (error) => log.error("cannot delete old versions of secrets and configs", { error }),
     });
   }
 

@@ -4,7 +4,6 @@
  */
 
 import type { Clock } from "../../../base/clock.ts";
-import { messageOf } from "../../../base/errors.ts";
 import { Reconciler, type Startable } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
 import { CHANGES_PER_PASS, passBudget } from "../../../base/time-budget.ts";
@@ -42,7 +41,7 @@ export class TaskReaper implements Startable {
     this.#reconciler = new Reconciler({
       clock: components.clock,
       pass: () => this.#reconcile(),
-      onError: (error) => this.#log.error("reaping failed", { error: messageOf(error) }),
+      onError: (error) => this.#log.error("reaping failed", { error }),
     });
   }
 

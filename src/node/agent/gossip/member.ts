@@ -59,7 +59,10 @@ export class GossipMember {
     this.#log = components.log;
     this.#loop = new Reconciler({
       pass: () => this.#pass(),
-      onError: (error) => this.#onProblem(messageOf(error)),
+      onError: (error) => {
+        this.#log.debug("the gossip's pass failed", { error });
+        this.#onProblem(messageOf(error));
+      },
       retryMs: BIND_RETRY_MS,
     });
   }

@@ -59,7 +59,7 @@ export async function fetchImage(
       if (attempt === ATTEMPTS_MAX) {
         throw new SystemError(`its copy from another node failed: ${messageOf(cause)}`, { cause });
       }
-      log.info("the copy of an image is repeated", { image: image.id, reason: messageOf(cause) });
+      log.info("the copy of an image is repeated", { image: image.id, reason: cause });
     }
     await delay(clock, "image-fetch", pauseMs, signal);
   }

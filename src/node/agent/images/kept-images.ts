@@ -1,6 +1,5 @@
 /** Follows the leader's list of images: reports the node's images, writes the archives that it asks for, and removes the rest. */
 import { type Clock, within } from "../../../base/clock.ts";
-import { messageOf } from "../../../base/errors.ts";
 import { Reconciler } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
 import type { PinnedImage } from "../../../shared/cluster/objects.ts";
@@ -133,7 +132,7 @@ export class KeptImages {
       failed.add(imageID);
       log.warn("this node cannot keep an archive of an image", {
         imageID,
-        reason: messageOf(error),
+        reason: error,
       });
     } finally {
       this.#archiving = undefined;
@@ -149,7 +148,7 @@ export class KeptImages {
     try {
       await store.watch(() => this.markDirty(), watching.signal);
     } catch (error) {
-      log.debug("the events of images have ended", { reason: messageOf(error) });
+      log.debug("the events of images have ended", { reason: error });
     }
     if (this.#watching === watching) this.#watching = undefined;
   }

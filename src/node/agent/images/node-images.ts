@@ -1,7 +1,7 @@
 /** A node's part in images without a registry: it fetches them for tasks, keeps them, and sends them to other nodes. */
 import { once } from "node:events";
 import { pipeline } from "node:stream/promises";
-import { isTemporary, messageOf } from "../../../base/errors.ts";
+import { isTemporary } from "../../../base/errors.ts";
 import type { ImageCopy, PinnedImage } from "../../../shared/cluster/objects.ts";
 import {
   type ImageArchive,
@@ -89,7 +89,7 @@ export class NodeImages implements ImageHandler, ImageSource {
 
   send(transferID: string, imageID: string, prefersArchive: boolean): void {
     this.#send(transferID, imageID, prefersArchive).catch((error: unknown) => {
-      this.#components.log.info("an image was not sent", { imageID, reason: messageOf(error) });
+      this.#components.log.info("an image was not sent", { imageID, reason: error });
     });
   }
 
@@ -161,7 +161,7 @@ export class NodeImages implements ImageHandler, ImageSource {
       return true;
     } catch (error) {
       if (isTemporary(error) || signal.aborted) throw error;
-      const fields = { imageID: image.id, reason: messageOf(error) };
+      const fields = { imageID: image.id, reason: error };
       log.warn("the archive of an image cannot be loaded", fields);
       return false;
     } finally {

@@ -376,6 +376,7 @@ export class TaskMachine {
       if (error instanceof AssertionFault || isTemporary(error)) throw error;
       // Aborted because the task must stop. The next step stops it.
       if (this.#container.isPreparationAborted) return;
+      this.#components.log.debug("a task cannot start", { task: this.task.id, error });
       // A container that could not start has an exit code, such as 127 for a missing program.
       const container = await this.#inspect().catch(() => undefined);
       this.#report({ kind: "report", state, err: messageOf(error) }, container);

@@ -1,7 +1,6 @@
 /** Prepares a task's network namespace for its clients, and reads the state of its connections. */
 
 import { existsSync, readlinkSync } from "node:fs";
-import { messageOf } from "../../../base/errors.ts";
 import { resetConnections } from "../../../kernel/sockets/tcp-connections.ts";
 import {
   type AnsweringTask,
@@ -66,7 +65,7 @@ export function taskRequests(components: TaskAuditComponents): TaskRequests {
     if (isNoted || (error as NodeJS.ErrnoException).code === "ENOENT") return;
     isNoted = true;
     log.info("the kernel cannot follow the requests of tasks", {
-      reason: messageOf(error),
+      reason: error,
     });
   };
   const attach = async (

@@ -276,12 +276,11 @@ export class Sandboxes {
       } catch (error) {
         sandbox.actual = undefined;
         if (!this.#isLive(sandbox)) return;
-        const reason = messageOf(error);
         this.#components.log.error("a container does not get its virtual IPs", {
           sandbox: sandbox.path,
-          reason,
+          reason: error,
         });
-        this.#setProblem(sandbox, reason.split("\n", 1)[0]);
+        this.#setProblem(sandbox, messageOf(error).split("\n", 1)[0]);
       } finally {
         this.#leave();
         this.#closeSocketsLater();

@@ -1,5 +1,4 @@
 /** The new holder leads a handover. README.md has its steps. */
-import { messageOf } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
 import {
   listEntries,
@@ -227,7 +226,7 @@ export class NewHolder {
       this.#components.log.warn("some flows do not follow the address", {
         address,
         ...fields,
-        reason: messageOf(error),
+        reason: error,
       });
       return undefined;
     }
