@@ -10,9 +10,10 @@ import {
 } from "../../shared/cluster/objects.ts";
 import { sameValue } from "../../shared/cluster/same-value.ts";
 import { hasEnded, isPrepared } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { mayChangeTwins } from "../../shared/cluster/volumes/twin-tasks.ts";
 import { begunMove } from "../store/queries/rebalancing.ts";
 import type { Change, Snapshot } from "../store/store.ts";
-import { twinServicesOf } from "./placement/twins.ts";
+import { possibleTwinsOf } from "./placement/twins.ts";
 import { isStoppingWriter, mayAwaitWriter } from "./placement/volume-guard.ts";
 import { isRefused } from "./updates/missing-room.ts";
 
@@ -27,7 +28,7 @@ export function servicesConcernedBy(change: Change, snapshot: Snapshot): readonl
         : [
             change.object.serviceID,
             ...releasedBy(change, snapshot),
-            ...twinServicesOf(snapshot, change.object.spec).map(({ id }) => id),
+            ...waitingTwinsOf(change.object, snapshot),
           ];
     case "node": {
       // From here on a refused task counts as hopeless, whichever service it belongs to.
@@ -42,9 +43,6 @@ export function servicesConcernedBy(change: Change, snapshot: Snapshot): readonl
     }
     case "cluster": {
       const clusters = change.action === "update" ? [change.old, change.object] : [];
-      // The policy decides whether a task waits for its twin.
-      if (clusters[0]?.volumePolicy !== clusters[1]?.volumePolicy)
-        return snapshot.list("service").map(({ id }) => id);
       const frozen = (change.object.volumeMoves ?? [])
         .filter(({ phase }) => phase === "stopping")
         .flatMap(({ from }) => snapshot.tasksOfNode(from.nodeID).map(({ serviceID }) => serviceID));
@@ -66,6 +64,12 @@ function releasedBy(change: Change & { kind: "task" }, snapshot: Snapshot): read
   if (change.action !== "update" || !hasEnded(change.object) || !isStoppingWriter(change.old))
     return [];
   return awaitingWriters(snapshot.list("task"));
+}
+
+function waitingTwinsOf({ spec }: Task, snapshot: Snapshot): readonly string[] {
+  return possibleTwinsOf(snapshot, spec)
+    .map(({ id }) => id)
+    .filter((id) => snapshot.tasksOfService(id).some(mayAwaitWriter));
 }
 
 const awaitingWriters = onceForEach((tasks: readonly Task[]) => [
@@ -94,6 +98,7 @@ export function changesPlan(task: Task, old: Task): boolean {
   const { state, unhealthy, fullNetworks, findings } = task.status;
   if (!sameValue(fullNetworks, old.status.fullNetworks)) return true;
   if (unhealthy !== old.status.unhealthy) return true;
+  if (mayChangeTwins(task, old)) return true;
   const isAwaited = task.orchestration?.awaitedPorts !== undefined;
   if (isAwaited && !sameValue(findings?.listening, old.status.findings?.listening)) return true;
   return state !== old.status.state && isTaskStateAtLeast(state, "running");

@@ -295,11 +295,11 @@ for (const [what, spec, mount] of [
   ["a global service", { mode: { global: {} } }, BIND],
   ["a service on another node", {}, NFS],
 ] as const) {
-  test(`${what} starts only when a removed service has stopped writing`, async () => {
+  test(`${what} starts only when the removed service of its name has stopped writing`, async () => {
     await using cluster = await database({}, [{ ...mount, readOnly: false }]);
     const end = stopSlowly(cluster, "db");
     await remove(cluster, "db");
-    await deploy(cluster, "next", spec, [mount]);
+    await deploy(cluster, "next", { ...spec, name: "db" }, [mount]);
     await cluster.advance(WAIT_MS);
     const others = mount === BIND ? ["n2"] : [];
     assert.deepEqual(places(cluster, "next"), others);
@@ -320,57 +320,45 @@ for (const [what, written, mount, waits] of [
   ["a read-only mount", "/srv/db", { ...bind("/srv/db"), readOnly: true }, false],
   ["the host's time zone", "/etc/localtime", bind("/etc/localtime"), false],
 ] as const) {
-  test(`a new service with ${what} ${waits ? "waits" : "does not wait"} for a stopping writer`, async () => {
+  test(`a service that returns with ${what} ${waits ? "waits" : "does not wait"} for a stopping writer`, async () => {
     await using cluster = await database({}, [bind(written)]);
     stopSlowly(cluster, "db");
     await remove(cluster, "db");
     const containerSpec = { image: "v1", mounts: [mount] };
-    await cluster.createService({ id: "next", task: { containerSpec, ...ON_N1 } });
+    const task = { containerSpec, ...ON_N1 };
+    await cluster.createService({ id: "next", spec: { name: "db" }, task });
     assert.equal(cluster.spread("next"), waits ? "" : "n1:1");
   });
 }
 
 for (const [what, spec] of Object.entries({ service: {}, job: JOB })) {
-  test(`a new ${what} does not wait for a writer whose successor will run beside it`, async () => {
+  test(`a new ${what} does not wait for another program that stops on its volume`, async () => {
     await using cluster = await database();
     stopSlowly(cluster, "db");
-    await update(cluster, "db");
+    await remove(cluster, "db");
     await deploy(cluster, "next", spec);
     assert.equal(cluster.spread("next"), "n1:1");
   });
 }
 
-test("a job that only reads waits for a writer that is scaled to 0", async () => {
-  await using cluster = await database();
-  const end = stopSlowly(cluster, "db");
+test("a renamed database with another variable waits for its stopping task on NFS", async () => {
+  await using cluster = await database({}, [NFS]);
+  cluster.declaredMounts.set("v1", [NFS.target]);
   await scale(cluster, "db", 0);
-  const task = { containerSpec: { image: "v1", mounts: [READ_ONLY] } };
-  const jobStatus = { jobIteration: 0, lastExecution: "2026-01-01T00:00:00.000Z" };
-  await cluster.createService({ id: "backup", spec: JOB, task, jobStatus });
-  assert.equal(cluster.spread("backup"), "");
-  await end();
-  assert.equal(cluster.spread("backup"), "n1:1");
-});
-
-test("a new service waits for a writer whose successor gives the volume up", async () => {
-  await using cluster = await database();
+  await scale(cluster, "db", 1);
   const end = stopSlowly(cluster, "db");
-  await cluster.updateService("db", (spec) => ({
-    ...spec,
-    taskTemplate: { ...spec.taskTemplate, containerSpec: { image: "v1" } },
-  }));
-  await cluster.settle();
-  await deploy(cluster, "next");
+  await remove(cluster, "db");
+  await deploy(cluster, "next", {}, [NFS]);
   assert.equal(cluster.spread("next"), "");
   await end();
-  assert.equal(cluster.spread("next"), "n1:1");
+  assert.equal(cluster.running("next").length, 1);
 });
 
 test("a task that never stops delays the next one for its stop time and a minute", async () => {
   await using cluster = await database();
   stopSlowly(cluster, "db");
-  await scale(cluster, "db", 0);
-  await deploy(cluster, "next");
+  await remove(cluster, "db");
+  await deploy(cluster, "next", { name: "db" });
   await cluster.advance(79_999);
   assert.equal(cluster.spread("next"), "");
   await cluster.advance(1);
@@ -379,7 +367,9 @@ test("a task that never stops delays the next one for its stop time and a minute
 
 test("a prepared service that is released waits for the writer that it replaces", async () => {
   await using cluster = await database();
-  await deploy(cluster, "next", { labels: { "weft.hold": "prepared" } });
+  const spec = { name: "next", labels: { "weft.hold": "prepared" } };
+  const task = cluster.running("db")[0]?.spec ?? assert.fail();
+  await cluster.createService({ id: "next", spec, task });
   await cluster.advance(DAY_MS);
   const end = stopSlowly(cluster, "db");
   await remove(cluster, "db");
@@ -404,7 +394,7 @@ test("a stopping reader, and a writer of another volume, delay no task", async (
   stopSlowly(cluster, "db");
   await remove(cluster, "db");
   await listVolumes(cluster, { n1: ["data"] });
-  await deploy(cluster, "next");
+  await deploy(cluster, "next", { name: "db" });
   assert.equal(cluster.spread("next"), "n1:1");
 });
 

@@ -7,7 +7,7 @@ import { move } from "../cluster/operations/volume-move.ts";
 import type { Action, Actions } from "./action.ts";
 import { type Site, type SiteHost, VOLUME } from "./site.ts";
 
-const IMAGE = "quick:latest";
+const IMAGE = "database:latest";
 
 export const COMMANDS: Actions = {
   deploy: { weight: 2, run: deploy },
@@ -61,27 +61,25 @@ export const COMMANDS: Actions = {
   }),
 };
 
-/** `docker stack deploy`. Only `stay` promises to keep a twin waiting, so a user of `leave` adds `--prune`. */
-export function deploy(site: Site): Promise<void> {
-  return site.setting.policy === "stay" ? createOrUpdate(site) : deployWithPrune(site);
-}
-
 export async function choosePolicy(site: Site): Promise<void> {
   await site.ask("POST", `/weft/volumes/policy?name=${site.setting.policy}`);
 }
 
 async function deployWithPrune(site: Site): Promise<void> {
   await removeServices(site, (name) => name !== site.serviceName);
-  await createOrUpdate(site);
+  await deploy(site);
 }
 
-async function createOrUpdate(site: Site): Promise<void> {
+/** `docker stack deploy`. The variable differs after a rename, so only the image's `VOLUME` shows the twin. */
+export async function deploy(site: Site): Promise<void> {
   const Labels = { "com.docker.stack.namespace": site.file.stack };
   const Mounts = [{ Type: "volume", Source: VOLUME, Target: "/data", VolumeOptions: { Labels } }];
   const spec: ServiceSpec = {
     Name: site.serviceName,
     Labels,
-    TaskTemplate: { ContainerSpec: { Image: IMAGE, Labels, Mounts } },
+    TaskTemplate: {
+      ContainerSpec: { Image: IMAGE, Env: [`NAME=${site.serviceName}`], Labels, Mounts },
+    },
     Mode: isReplicated(site) ? { Replicated: { Replicas: 1 } } : { Global: {} },
   };
   if ((await site.services()).some(({ Name }) => Name === spec.Name))

@@ -16,7 +16,7 @@ export async function keepWriting(site: Site): Promise<never> {
   for (;;) {
     for (const host of site.hosts) {
       const services = [...new Set(host.databases.map(({ service }) => service))];
-      if (services.length > 1 && site.setting.policy === "stay")
+      if (services.length > 1)
         throw new Violation(`two writers: ${services.join(" and ")} run on ${host.name}`);
       for (const program of host.databases) if (program.isListening) commit(site, host, program);
     }

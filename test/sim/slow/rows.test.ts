@@ -13,6 +13,8 @@ const ON_N2 = "drain:n1 drain:n3 deploy activate:n1 activate:n3";
 /** Reduced failures. A seed draws other steps when the list of actions changes. */
 const MISTAKES = {
   "a renamed service": "stay replicated deploy rename reboot:n1 deploy-prune",
+  "a renamed service that may leave":
+    "leave replicated deploy rename reboot:n1 drain:n1 deploy-prune",
   "a snapshot in which the running twin still waits": `stay replicated ${ON_N2} rename snapshot deploy-prune revert:n1`,
   "scaling up and down in a drain": `stay replicated ${ON_N2} drain:n2 scale-2 scale-1 activate:n2`,
   "a manager from a snapshot": `stay replicated ${ON_N2} snapshot move:n3 revert:n1`,

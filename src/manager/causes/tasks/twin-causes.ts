@@ -1,6 +1,8 @@
 /** The wait of a task whose twin has its volume. */
 import { command } from "../../../base/text/shell-command.ts";
 import { isPrepared } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { sourceOf } from "../../../shared/cluster/volumes/local-volumes.ts";
+import { isDeclared } from "../../../shared/cluster/volumes/twin-tasks.ts";
 import { twinBefore } from "../../orchestrator/placement/twins.ts";
 import type { Cause } from "../cause.ts";
 import { advice, update } from "../commands.ts";
@@ -12,7 +14,7 @@ export function twinCauses({ snapshot, service, wanted }: Subject): readonly Cau
     // The wait for a stopping writer has a cause of its own.
     if (twin === undefined || twin.task.desiredState === "remove") return undefined;
     const [own, other] = [service.spec.name, twin.task.serviceAnnotations.name];
-    const problem = `the task waits, because service ${other} runs the same program on volume ${twin.volume}, and two writers damage a database`;
+    const problem = `the task waits, because service ${other} runs the same program on ${twin.mount.type === "bind" ? "directory" : "volume"} ${sourceOf(task, twin.mount)}, and two writers damage a database`;
     if (twin.task.jobIteration !== undefined)
       return {
         kind: "volume",
@@ -21,7 +23,11 @@ export function twinCauses({ snapshot, service, wanted }: Subject): readonly Cau
         fix: "The task starts when that job has ended.",
       };
     const removal = (name: string) => command("docker", "service", "rm", name);
-    const fix = advice`If ${own} replaces ${other}, run ${removal(other)}, and the task starts with the data. To keep ${other}, run ${removal(own)}. If the program allows two writers, let the services differ: ${update(service.spec, "--env-add", `WRITER=${own}`)}.`;
+    // No variable tells two databases apart.
+    const sharing = [task, twin.task].some((each) => isDeclared(each, twin.mount))
+      ? advice`give one of the services another command. If the files are a cache, run ${update(service.spec, "--label-add", "weft.failover.after=0")}`
+      : advice`let the services differ: ${update(service.spec, "--env-add", `WRITER=${own}`)}`;
+    const fix = advice`If ${own} replaces ${other}, run ${removal(other)}, and the task starts with the data. To keep ${other}, run ${removal(own)}. If the program allows two writers, ${sharing}.`;
     return { kind: "volume", severity: "failing", problem, ...fix };
   });
 }

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ContainerSpec, ServiceSpec } from "../../../shared/cluster/objects.ts";
+import { makeConfig } from "../../../shared/cluster/testing/factories.ts";
 import { diagnoser } from "../../causes/diagnosis.ts";
 import type { SimulatedCluster } from "../testing/simulated-cluster.ts";
 import {
@@ -13,6 +14,9 @@ import {
 } from "../testing/volume-clusters.ts";
 
 const POSTGRES = { image: "postgres:15", env: ["A=1", "B=2"], mounts: [DATA] };
+const BIND = { type: "bind", source: "/srv/db", target: "/data" } as const;
+const CACHE = { labels: { "weft.failover.after": "0" } };
+const CONFIG = makeConfig("blog");
 const GLOBAL = { mode: { global: {} } };
 const JOB = { mode: { replicatedJob: { maxConcurrent: 1, totalCompletions: 1 } } };
 
@@ -34,8 +38,19 @@ async function create(
   await cluster.advance(1_000);
 }
 
-async function renamed(ofNew?: Differences, ofOld?: Differences): Promise<SimulatedCluster> {
+/** What the nodes report about the image. A node of 0.7.0 reports nothing. */
+const IMAGES = { "a database's image": ["/data"], "another image": [], "an old node": undefined };
+
+async function renamed(
+  ofNew?: Differences,
+  ofOld?: Differences,
+  image: keyof typeof IMAGES = "a database's image",
+): Promise<SimulatedCluster> {
   const cluster = await stayingCluster(["n1", "n2"]);
+  await cluster.store.update((tx) => tx.put("config", CONFIG));
+  const targets = IMAGES[image];
+  for (const name of [POSTGRES.image, ofNew?.container?.image])
+    if (name && targets) cluster.declaredMounts.set(name, targets);
   await create(cluster, "old", ofOld);
   await create(cluster, "new", ofNew);
   return cluster;
@@ -48,6 +63,11 @@ async function runningLater(cluster: SimulatedCluster): Promise<string> {
 
 function end(cluster: SimulatedCluster, id: string, state: "failed" | "complete" = "failed") {
   return cluster.endTask(cluster.running(id)[0]?.id ?? assert.fail(`${id} does not run`), state);
+}
+
+function diagnosisOfNew({ store }: SimulatedCluster) {
+  const snapshot = store.view();
+  return diagnoser(snapshot, 0)(snapshot.get("service", "new") ?? assert.fail());
 }
 
 const EVENTS: Readonly<Record<string, (cluster: SimulatedCluster) => Promise<unknown>>> = {
@@ -73,11 +93,7 @@ const EVENTS: Readonly<Record<string, (cluster: SimulatedCluster) => Promise<unk
 test("a renamed service waits, names both exits, and gets the data when the old one is removed", async () => {
   await using cluster = await renamed();
   assert.equal(await runningLater(cluster), "old");
-  const snapshot = cluster.store.view();
-  const { causes, condition } = diagnoser(
-    snapshot,
-    0,
-  )(snapshot.get("service", "new") ?? assert.fail());
+  const { causes, condition } = diagnosisOfNew(cluster);
   assert.equal(condition, "failing");
   assert.match(causes[0]?.problem ?? "", /service old runs the same program on volume data/);
   assert.match(causes[0]?.fix ?? "", /'docker service rm old'.*'docker service rm new'/);
@@ -95,9 +111,8 @@ for (const [event, happen] of Object.entries(EVENTS)) {
   }
 
   test(`twins that run together still do after ${event}, and after a stop of both`, async () => {
-    await using cluster = await renamed();
-    await setPolicy(cluster, "leave");
-    await setPolicy(cluster, "stay");
+    await using cluster = await renamed({ spec: CACHE, on: "n1" });
+    await cluster.updateService("new", (spec) => ({ ...spec, labels: {} }));
     await happen(cluster);
     assert.equal(await runningLater(cluster), "old new");
     for (const replicas of [0, 1])
@@ -106,32 +121,93 @@ for (const [event, happen] of Object.entries(EVENTS)) {
   });
 }
 
-for (const [difference, ofNew, running] of [
-  ["another tag", { container: { image: "docker.io/library/postgres:16@sha256:1" } }, "old"],
-  ["another order of variables", { container: { env: ["B=2", "A=1"] } }, "old"],
+const file = { name: "/site.conf", uid: "0", gid: "0", mode: 0o444 };
+const ports = [
+  { protocol: "tcp", targetPort: 80, publishedPort: 81, publishMode: "host" },
+] as const;
+const ALWAYS = Object.keys(IMAGES);
+const FOR_DATABASES = ["a database's image"];
+const UNLESS_KNOWN = [...FOR_DATABASES, "an old node"];
+
+const DIFFERENCES: readonly (readonly [string, Differences, waits: readonly string[]])[] = [
+  ["another digest", { container: { image: "postgres:15@sha256:1" } }, ALWAYS],
+  ["another order of variables", { container: { env: ["B=2", "A=1"] } }, ALWAYS],
+  ["a trailing slash", { container: { mounts: [{ ...DATA, target: "/data/" }] } }, ALWAYS],
   [
     "another stack's labels",
-    { container: { mounts: [{ ...DATA, volumeOptions: { labels: { a: "b" } } }] } },
-    "old",
+    {
+      container: {
+        labels: { "com.docker.stack.namespace": "b" },
+        mounts: [{ ...DATA, volumeOptions: { labels: { a: "b" } } }],
+      },
+    },
+    ALWAYS,
   ],
-  ["the mode of a job", { spec: JOB }, "old"],
-  ["another image", { container: { image: "backup:15" } }, "old new"],
-  ["another command", { container: { args: ["worker"] } }, "old new"],
-  ["another variable", { container: { env: ["A=1"] } }, "old new"],
+  ["the mode of a job", { spec: JOB }, ALWAYS],
+  ["the policy leave", { spec: { labels: { "weft.volumes": "leave" } } }, ALWAYS],
+  ["another variable", { container: { env: ["A=1"] } }, FOR_DATABASES],
+  ["another tag", { container: { image: "docker.io/library/postgres:16" } }, UNLESS_KNOWN],
+  [
+    "another config",
+    { container: { configs: [{ configID: CONFIG.id, configName: "blog", file }] } },
+    UNLESS_KNOWN,
+  ],
+  ["another port", { spec: { endpointSpec: { mode: "vip", ports } } }, UNLESS_KNOWN],
+  ["another repository", { container: { image: "backup:15" } }, []],
+  ["another command", { container: { args: ["worker"] } }, []],
   [
     "another subpath",
     { container: { mounts: [{ ...DATA, volumeOptions: { subpath: "b" } }] } },
-    "old new",
+    [],
   ],
-  ["a read-only mount", { container: { mounts: [READ_ONLY] } }, "old new"],
-  ["another node", { on: "n2" }, "old new"],
-  ["the policy leave", { spec: { labels: { "weft.volumes": "leave" } } }, "old new"],
-] as const) {
-  test(`a service with ${difference} ${running === "old" ? "waits" : "starts"}`, async () => {
-    await using cluster = await renamed(ofNew);
-    assert.equal(await runningLater(cluster), running);
+  ["a read-only mount", { container: { mounts: [READ_ONLY] } }, []],
+  ["another node", { on: "n2" }, []],
+  ["the label for a cache", { spec: CACHE, on: "n1" }, []],
+];
+
+for (const [difference, ofNew, waits] of DIFFERENCES) {
+  test(`a service with ${difference} waits with ${waits.join(", ") || "no image"}`, async () => {
+    for (const image of Object.keys(IMAGES) as (keyof typeof IMAGES)[]) {
+      await using cluster = await renamed(ofNew, {}, image);
+      assert.equal(await runningLater(cluster), waits.includes(image) ? "old" : "old new", image);
+    }
   });
 }
+
+test("a twin waits for a directory of the host, and with the cluster's policy leave", async () => {
+  const bound = { container: { mounts: [BIND] }, on: "n1" };
+  await using cluster = await renamed(bound, bound);
+  await setPolicy(cluster, "leave");
+  await cluster.restart();
+  assert.equal(await runningLater(cluster), "old");
+  assert.match(diagnosisOfNew(cluster).causes[0]?.problem ?? "", /on directory \/srv\/db,/);
+});
+
+test("a database's twin is not told to add a variable, because that would not start it", async () => {
+  for (const [image, exit] of [
+    ["a database's image", /another command.*--label-add weft.failover.after=0 new/],
+    ["another image", /--env-add WRITER=new new/],
+  ] as const) {
+    await using cluster = await renamed({}, {}, image);
+    assert.match(diagnosisOfNew(cluster).causes[0]?.fix ?? "", exit);
+  }
+});
+
+test("a waiting twin starts when the other service publishes a port", async () => {
+  await using cluster = await renamed({}, {}, "another image");
+  const endpointSpec = { mode: "vip", ports: [{ ...ports[0], publishMode: "ingress" }] } as const;
+  await cluster.updateService("old", (spec) => ({ ...spec, endpointSpec }));
+  assert.equal(await runningLater(cluster), "old new");
+});
+
+test("blue and green continue to share a volume when both have the same version", async () => {
+  await using cluster = await renamed({ container: { image: "postgres:16" } }, {}, "another image");
+  await cluster.updateService("new", (spec) => ({
+    ...spec,
+    taskTemplate: { ...spec.taskTemplate, containerSpec: POSTGRES },
+  }));
+  assert.equal(await runningLater(cluster), "old new");
+});
 
 test("services whose volumes are named after them are no twins", async () => {
   const own = { container: { mounts: [{ ...DATA, source: "{{.Service.Name}}" }] }, on: "n1" };

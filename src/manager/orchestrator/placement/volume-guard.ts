@@ -1,6 +1,6 @@
 /**
- * Keeps a task from starting on a volume or a host's directory while a stopping task still writes to it. That task may
- * belong to any service, as after `docker stack rm`.
+ * Keeps a task from starting on a volume or a host's directory while a stopping task of its service, or of a twin, still
+ * writes to it. After `docker stack rm`, that is a task of the removed service with the same name.
  */
 
 import { onceForEach } from "../../../base/data/memo.ts";
@@ -8,8 +8,9 @@ import { canonicalHostPath } from "../../../base/disk/host-path.ts";
 import { presenceIn, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import { isTaskStateAtLeast, type Task } from "../../../shared/cluster/objects.ts";
 import { isShared, isWritable, keepsData } from "../../../shared/cluster/tasks/failover.ts";
-import { hasEnded, isInPhase, phaseOf } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { hasEnded, phaseOf } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { followedVolumesOf, sourceOf } from "../../../shared/cluster/volumes/local-volumes.ts";
+import { isSameProgram } from "../../../shared/cluster/volumes/twin-tasks.ts";
 import type { Snapshot } from "../../store/store.ts";
 import type { ServiceContext } from "../service-context.ts";
 import { hasWaitedForStop } from "../slots/starts.ts";
@@ -72,11 +73,11 @@ function hasWaitedForWriter(
 
 /**
  * The stopping tasks that the task has to wait for. Without a node, it counts those of all nodes. A reader damages
- * nothing, so it waits only if it is a job: a backup would copy open files.
+ * nothing, so it does not wait.
  */
 export function stoppingWritersBefore(snapshot: Snapshot, task: Task): readonly StoppingWriter[] {
   return storagesOf(task).flatMap((storage) => {
-    if (!storage.isWritten && task.jobIteration === undefined) return [];
+    if (!storage.isWritten) return [];
     const writers = snapshot
       .list("node")
       .filter(({ id }) => (storage.nodeID ?? id) === id)
@@ -86,7 +87,7 @@ export function stoppingWritersBefore(snapshot: Snapshot, task: Task): readonly 
           (other) => !storage.isShared || presenceOf(other, node) === "present",
         ),
       )
-      .filter((other) => writesTo(other, storage) && !keepsWriting(snapshot, task, other, storage));
+      .filter((other) => writesTo(other, storage) && isSameProgram(task, other));
     if (writers.length === 0 || sharesAlready(snapshot, task, storage)) return [];
     return writers.map((other) => ({ task: other, source: storage.source }));
   });
@@ -94,15 +95,6 @@ export function stoppingWritersBefore(snapshot: Snapshot, task: Task): readonly 
 
 function writesTo(task: Task, storage: Storage): boolean {
   return storagesOf(task).some((it) => it.isWritten && isSameStorage(it, storage));
-}
-
-/** Whether another service continues to write, as in its update. The task runs beside that service in any case. */
-function keepsWriting(snapshot: Snapshot, task: Task, writer: Task, storage: Storage): boolean {
-  if (writer.serviceID === task.serviceID) return false;
-  const written = { ...storage, nodeID: storage.isShared ? undefined : writer.nodeID };
-  return snapshot
-    .tasksOfService(writer.serviceID)
-    .some((next) => isInPhase(next, "pending", "starting", "running") && writesTo(next, written));
 }
 
 /**

@@ -49,6 +49,8 @@ export class SimulatedCluster {
   readonly fates = new Map<string, TaskState>();
   /** The sockets of tasks with this image. Other tasks report none. */
   readonly listening = new Map<string, Listening>();
+  /** The mounts that this image declares as its `VOLUME`. Other tasks report nothing, as on a node of 0.7.0. */
+  readonly declaredMounts = new Map<string, readonly string[]>();
   /** Images that are in no registry. */
   readonly missing = new Set<string>();
   /** Nodes that reject every task, as without the source of a bind mount. */
@@ -251,6 +253,9 @@ export class SimulatedCluster {
         const listening = this.listening.get(task.spec.containerSpec.image);
         const found = listening &&
           isTaskStateAtLeast(state, "starting") && { findings: { listening } };
+        const targets = this.declaredMounts.get(task.spec.containerSpec.image);
+        const declared = targets &&
+          state === "ready" && { findings: { declaredMounts: { targets } } };
         const hasExited = task.status.state === "running" && isTerminal(state);
         const exit = hasExited && { containerStatus: { exitCode: 0 } };
         const timestamp =
@@ -260,6 +265,7 @@ export class SimulatedCluster {
         const status = {
           ...task.status,
           ...renewal,
+          ...declared,
           ...found,
           ...exit,
           timestamp,

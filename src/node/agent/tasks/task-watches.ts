@@ -1,12 +1,13 @@
 /** Watches one task's program: whether it serves, and the findings that explain why it does not. */
 
-import { defined, present } from "../../../base/data/defined.ts";
+import { present } from "../../../base/data/defined.ts";
 import type { TaskState } from "../../../shared/cluster/objects.ts";
 import type { ContainerState } from "../../engine/engine.ts";
 import {
   type DisconnectionSources,
   disconnectedNetworks,
 } from "./findings/disconnected-networks.ts";
+import { imageVolumeFindings } from "./findings/image-volumes.ts";
 import { ListenerWatch, type ListenerWatchComponents } from "./findings/listener-watch.ts";
 import { MemoryKills, type MemoryKillsComponents } from "./findings/memory-kills.ts";
 import { OutputWatch, type OutputWatchComponents } from "./findings/output-watch.ts";
@@ -16,7 +17,6 @@ import { IPv6Discovery, type IPv6DiscoveryComponents } from "./ipv6-discovery.ts
 import { ListeningWait, type ListeningWaitComponents } from "./listening-wait.ts";
 import type { TaskView } from "./step.ts";
 import type { FindingsChange } from "./task-status.ts";
-import { unmountedAmong } from "./volume-checks.ts";
 
 type TaskWatchesComponents = ListeningWaitComponents &
   IPv6DiscoveryComponents &
@@ -60,9 +60,10 @@ export class TaskWatches {
     this.problems.check(container);
     this.checkNetworks();
     if (container?.oomKilled === true) this.noteOutOfMemory();
-    const { mounts } = machine.task.spec.containerSpec;
-    const imageVolume = unmountedAmong(container?.imageVolumes ?? [], mounts);
-    setFindings({ paused: container?.isPaused, ...defined({ imageVolume }) });
+    setFindings({
+      paused: container?.isPaused,
+      ...(container && imageVolumeFindings(container.imageVolumes ?? [], machine.task.spec)),
+    });
     return { serving };
   }
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { makeTask } from "../../../shared/cluster/testing/factories.ts";
-import { outdatedVolumeOf, requireSoleWriter, unmountedAmong } from "./volume-checks.ts";
+import { outdatedVolumeOf, requireSoleWriter } from "./volume-checks.ts";
 
 const OLD = { type: "nfs", o: "addr=old" };
 const STACK = { "com.docker.stack.namespace": "site" };
@@ -20,7 +20,7 @@ for (const [what, volumeOptions, labels, expected] of [
   });
 }
 
-test("a writer waits only for a running writer of its volume that managers do not know", () => {
+test("a writer waits only for a running writer of its program and volume that managers do not know", () => {
   const mounting = (source: string, readOnly = false) =>
     makeTask({
       state: "running",
@@ -43,14 +43,12 @@ test("a writer waits only for a running writer of its volume that managers do no
     ended,
     other(task, true),
     other(mounting("logs")),
+    other({
+      ...task,
+      serviceAnnotations: { name: "worker", labels: {} },
+      spec: { ...task.spec, containerSpec: { ...task.spec.containerSpec, image: "worker" } },
+    }),
     other(mounting("data", true)),
   ]);
   requireSoleWriter(mounting("data", true), [other()]);
-});
-
-test("only a mount at the same path replaces an image's volume", () => {
-  const at = (target: string) => [{ type: "volume", source: "data", target }] as const;
-  assert.equal(unmountedAmong(["/db/data"], at("/db/data/")), undefined);
-  assert.equal(unmountedAmong(["/db/data"], at("/db")), "/db/data");
-  assert.equal(unmountedAmong(["/db/data"]), "/db/data");
 });

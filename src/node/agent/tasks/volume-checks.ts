@@ -1,11 +1,11 @@
 /** Compares a task's named volumes with those of the Engine, which creates a missing one and ignores changed options. */
 
-import { posix } from "node:path";
 import { UnavailableError } from "../../../base/errors.ts";
 import type { Mount, Task } from "../../../shared/cluster/objects.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
 import { stackOf } from "../../../shared/cluster/services/start-order.ts";
 import { writtenVolumesOf } from "../../../shared/cluster/volumes/local-volumes.ts";
+import { isSameProgram } from "../../../shared/cluster/volumes/twin-tasks.ts";
 import type { Engine } from "../../engine/engine.ts";
 import type { LocalTask } from "../facts.ts";
 
@@ -31,20 +31,11 @@ export function requireSoleWriter(
   for (const { task: other, status, isAssigned } of written.length === 0 ? [] : others) {
     if (isAssigned || (status.state !== "starting" && status.state !== "running")) continue;
     const volume = writtenVolumesOf(other).find((name) => written.includes(name));
-    if (volume !== undefined)
+    if (volume !== undefined && isSameProgram(task, { ...other, status }))
       throw new UnavailableError(
         `a stopping task of ${other.serviceAnnotations.name} still writes to volume ${volume}`,
       );
   }
-}
-
-/** The first of the image's volumes without a mount. A mount of its parent directory does not replace it. */
-export function unmountedAmong(
-  paths: readonly string[],
-  mounts: readonly Mount[] = [],
-): string | undefined {
-  const targets = mounts.map(({ target }) => posix.resolve("/", target));
-  return paths.find((path) => !targets.includes(posix.resolve("/", path)));
 }
 
 /** The first volume that exists with other driver options than its mount has. */

@@ -50,6 +50,8 @@ export interface FakeProgram {
   readonly health?: ContainerHealth;
   /** Ports that the image exposes, as "tcp/80". */
   readonly exposedPorts?: readonly string[];
+  /** The paths of the image's `VOLUME`. */
+  readonly imageVolumes?: readonly string[];
 }
 
 export type FakeOperation =
@@ -220,7 +222,8 @@ export class FakeEngine implements Engine {
     this.#containersMade += 1;
     const containerID = `container-${this.#containersMade}`;
     const state = { containerID, taskID: config.taskID, phase: "created", health: "none" } as const;
-    this.containers.set(containerID, { config, state, log: [] });
+    const declared = defined({ imageVolumes: this.#program(config).imageVolumes });
+    this.containers.set(containerID, { config, state: { ...state, ...declared }, log: [] });
     return containerID;
   }
 

@@ -4,6 +4,7 @@ import type { PortProtocol } from "./ports.ts";
 /** The store keeps findings, so longer lists and texts are cut. */
 export const FINDING_LIMITS = {
   networks: 64,
+  mounts: 16,
   ranges: 16,
   listeners: 8,
   peers: 8,
@@ -130,6 +131,8 @@ export interface TaskFindings {
   readonly outdatedVolume?: string;
   /** The path of an image's `VOLUME` without a mount. The Engine puts an anonymous volume there. */
   readonly imageVolume?: string;
+  /** The targets of the mounts that the image declares as its `VOLUME`. Set from `ready` on, if the task keeps data. */
+  readonly declaredMounts?: { readonly targets: readonly string[] };
   /** The container is paused, as by `docker pause`. */
   readonly paused?: true;
   /** The IDs of the networks that the running container has left, as by `docker network disconnect`. */

@@ -41,15 +41,19 @@ test("findings come as they were sent", () => {
     needsManager: true,
     outdatedVolume: "site_files",
     imageVolume: "/var/lib/data",
+    declaredMounts: { targets: ["/var/lib/db"] },
   };
   assert.deepEqual(received(findings), findings);
+  const none = { declaredMounts: { targets: [] } };
+  assert.deepEqual(received(none), none);
   assert.deepEqual(received({ missing: "image" }), { missing: "image" });
 });
 
 test("the manager cuts long findings and removes control characters", () => {
   const many = <Item>(item: Item) => Array.from({ length: 100 }, () => item);
   const text = `\u001b[2Ja${"🙂".repeat(1_000)}`;
-  const { listening, failedCheck, logLines, unresolved, disconnected } = received({
+  const { listening, failedCheck, logLines, unresolved, disconnected, declaredMounts } = received({
+    declaredMounts: { targets: many("/data") },
     disconnected: many("net1"),
     unresolved: many("db"),
     listening: { served: many(range), unserved: many(range), instead: many(listener) },
@@ -59,6 +63,7 @@ test("the manager cuts long findings and removes control characters", () => {
   assert.deepEqual(
     {
       networks: disconnected.length,
+      mounts: declaredMounts.targets.length,
       peers: unresolved?.length,
       ranges: Math.max(listening.served.length, listening.unserved.length),
       listeners: listening.instead.length,

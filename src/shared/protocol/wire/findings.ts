@@ -31,6 +31,7 @@ export function encodeFindings(findings: TaskFindings): TaskFindingsMessage {
     listening,
     imageCopy,
     refusing,
+    declaredMounts,
     logLines = [],
     unresolved = [],
     unreached = [],
@@ -45,6 +46,7 @@ export function encodeFindings(findings: TaskFindings): TaskFindingsMessage {
     disconnected: [...disconnected],
     ...defined({
       refusing: refusing && { listeners: [...refusing.listeners] },
+      declaredMounts: declaredMounts && { targets: [...declaredMounts.targets] },
       imageCopy: imageCopy && {
         receivedBytes: BigInt(imageCopy.receivedBytes),
         sizeBytes: BigInt(imageCopy.sizeBytes),
@@ -81,6 +83,11 @@ export function decodeFindings(message: TaskFindingsMessage): TaskFindings {
       missing: MISSING_KINDS.find((known) => known === missing),
       outdatedVolume: /^\w[\w.-]{0,254}$/.exec(message.outdatedVolume)?.[0],
       imageVolume: plainLine(message.imageVolume, FINDING_LIMITS.lineLength) || undefined,
+      declaredMounts: message.declaredMounts && {
+        targets: message.declaredMounts.targets
+          .slice(0, FINDING_LIMITS.mounts)
+          .map((target) => plainLine(target, FINDING_LIMITS.lineLength)),
+      },
       waiting: decodeWaiting(message),
     }),
   });

@@ -18,15 +18,13 @@ const serviceIDOf = ({ config }: Program) => config.labels["com.docker.swarm.ser
 export const slotOf = ({ config }: Program) => config.name.slice(0, config.name.lastIndexOf("."));
 export const copyOf = ({ host }: Program, volume: string) => `${volume} on ${host.name}`;
 
-/** No task is started on a volume that a stopping task writes, unless their services share it before or after. */
+/** No task is started on a volume that a stopping task of a service with its name writes, unless replicas share it. */
 export function oneLocalWriter(cluster: Cluster): Check {
   const { world } = cluster;
   const stoppingSince = new WeakMap<Program, number>();
   /** By task, the last look at the leader before it ordered the start. */
   const orderedAfter = new Map<string, number>();
   const seen = new WeakSet<Program>();
-  /** Stopping programs whose service has had a further task. */
-  const succeeded = new WeakSet<Program>();
   const users = new Set<string>();
   let lookedAt = 0;
 
@@ -38,7 +36,7 @@ export function oneLocalWriter(cluster: Cluster): Check {
     const other = cluster.programs.find((each) => {
       const since = stoppingSince.get(each);
       if (since === undefined || world.now - since > STOP_MS_MAX) return false;
-      if (serviceIDOf(each) !== serviceIDOf(program) && succeeded.has(each)) return false;
+      if (each.service !== program.service) return false;
       if (slotOf(each) !== slotOf(program) && (isSharing || since > orderedAt)) return false;
       return each !== program && volumesOf(each).some((it) => copyOf(each, it) === copy);
     });
@@ -61,12 +59,6 @@ export function oneLocalWriter(cluster: Cluster): Check {
         const task = objects.get("task", program.config.taskID);
         if (task !== undefined && !isWanted(task) && !stoppingSince.has(program))
           stoppingSince.set(program, world.now);
-        if (
-          task !== undefined &&
-          !isWanted(task) &&
-          objects.tasksOfService(task.serviceID).some(isWanted)
-        )
-          succeeded.add(program);
         if (seen.has(program)) continue;
         seen.add(program);
         for (const volume of volumesOf(program)) judge(program, volume);

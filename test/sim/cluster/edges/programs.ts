@@ -7,7 +7,8 @@ import { currentProcess } from "../world/process.ts";
 /** Programs listen on this port, unless their image has another. */
 export const TARGET_PORT = 80;
 
-export interface Image extends Pick<FakeProgram, "codeOnSignal" | "output" | "startError"> {
+export interface Image
+  extends Pick<FakeProgram, "codeOnSignal" | "imageVolumes" | "output" | "startError"> {
   /** The longest time from the start until the program listens. */
   readonly startMs: number;
   /** The longest time from the stop signal to its end. */
@@ -23,6 +24,7 @@ export interface Image extends Pick<FakeProgram, "codeOnSignal" | "output" | "st
 /** The images of the registry. */
 export const IMAGES: Readonly<Record<string, Image>> = {
   "quick:latest": { startMs: 50, stopMs: 20 },
+  "database:latest": { startMs: 50, stopMs: 20, imageVolumes: ["/data"] },
   "slow:latest": { startMs: 3_000, stopMs: 3_000 },
   "checked:latest": { startMs: 2_000, stopMs: 500, health: "healthy" },
   "late:latest": { startMs: 100_000, stopMs: 20 },
