@@ -31,6 +31,7 @@ const CONTENTS = {
   "035c9e99": WITH_ROUTE_AND_VOLUME,
   b64dbb66: WITH_ROUTE_AND_VOLUME,
   "36c1e93e": WITH_ROUTE_AND_VOLUME,
+  c69c986a: WITH_ROUTE_AND_VOLUME,
 };
 
 for (const [commit, expected] of Object.entries(CONTENTS)) {

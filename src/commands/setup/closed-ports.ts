@@ -2,17 +2,10 @@
 
 import { isOfIPv6 } from "../../base/net/ip-address.ts";
 import { commandLine } from "../../base/text/shell-command.ts";
-import { oldClosedPorts } from "../../shared/cluster/stored-texts.ts";
-import type { Finding } from "../doctor/finding.ts";
 import { addressesOf, type Plan } from "./plan.ts";
 import type { Survey } from "./survey.ts";
 
 export const CLUSTER_PORTS: readonly string[] = ["2377/tcp", "7946/tcp", "7946/udp", "4789/udp"];
-
-/** The ports between the hosts that the doctor advises to open. */
-export function closedPortsOf({ closedPorts, cure }: Finding): readonly string[] {
-  return closedPorts ?? oldClosedPorts(cure);
-}
 
 /** The ports of host names. Clients come to them from anywhere. */
 const WEB_PORTS = ["80/tcp", "443/tcp"];

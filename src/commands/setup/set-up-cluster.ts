@@ -5,7 +5,7 @@ import { ConflictError, messageOf, UnavailableError } from "../../base/errors.ts
 import { API_SOCKET } from "../../base/net/engine-socket.ts";
 import { withoutRpcWords } from "../../base/text/rpc-words.ts";
 import type { Finding } from "../doctor/finding.ts";
-import { CLUSTER_PORTS, closedPortsOf, openingAdvice } from "./closed-ports.ts";
+import { CLUSTER_PORTS, openingAdvice } from "./closed-ports.ts";
 import type { PackageSource } from "./packages.ts";
 import { hasPackage, type Plan, planSetup, type Step, type Wishes } from "./plan.ts";
 import type { RemoteHost } from "./remote-host.ts";
@@ -86,7 +86,7 @@ async function carryOut(plan: Plan, surveys: readonly Survey[], setup: Setup): P
 async function examine(plan: Plan, surveys: readonly Survey[], setup: Setup): Promise<void> {
   const { hosts, waiter } = setup;
   const isProblem = (finding: Finding) =>
-    finding.level === "fail" || closedPortsOf(finding).length > 0;
+    finding.level === "fail" || (finding.closedPorts ?? []).length > 0;
   const ask = (host: RemoteHost) =>
     host.doctor().catch((cause: unknown) => {
       throw new UnavailableError(failureOf(host, cause), { cause });
@@ -100,7 +100,7 @@ async function examine(plan: Plan, surveys: readonly Survey[], setup: Setup): Pr
   }
   const problems = results.flatMap(({ all }) => all.filter(isProblem));
   if (problems.length === 0) return;
-  const ports = [...new Set(problems.flatMap(closedPortsOf))];
+  const ports = [...new Set(problems.flatMap(({ closedPorts = [] }) => closedPorts))];
   const advice = ports.length === 0 ? [] : [openingAdvice(ports, surveys, plan)];
   throw new UnavailableError(
     ["all hosts are in the cluster, but the doctor has found a problem.", ...advice, REPEAT].join(

@@ -17,7 +17,7 @@ import { DecodeError, type Packed, PackedReader, packFields } from "./msgpack.ts
 export const ANNOUNCED_STATES = ["gone", "draining", "ready"] as const;
 export type AnnouncedState = (typeof ANNOUNCED_STATES)[number];
 
-/** The protocols in an endpoint's list of ports. Nodes of 0.6.0 refuse any other there. SCTP ports have a field of their own. */
+/** The protocols in an endpoint's list of ports. Nodes of 0.7.0 refuse any other there. SCTP ports have a field of their own. */
 const PACKED_PROTOCOLS = ["tcp", "udp"] as const;
 
 /** One endpoint as its own node sees it. */
@@ -112,7 +112,7 @@ export function boundedEndpoints(
 }
 
 /**
- * Equal on nodes with equal tables, in whatever order the announcements arrived. It leaves SCTP ports and claims out, as 0.6.0
+ * Equal on nodes with equal tables, in whatever order the announcements arrived. It leaves SCTP ports and claims out, as 0.7.0
  * does: otherwise nodes of different versions would exchange their tables all the time.
  */
 export function hashOfAnnouncements(all: Iterable<EndpointAnnouncement>): Buffer {

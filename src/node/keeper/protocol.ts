@@ -112,7 +112,7 @@ export interface KeeperClient {
   changeNames(change: NameSetChange): Promise<void>;
   /** Removes all other sets of names. */
   keepNames(sets: readonly string[]): Promise<void>;
-  /** Adds the networks and endpoints that the keeper lacks. Keepers up to 0.6.0 refuse the call. */
+  /** Adds the networks and endpoints that the keeper lacks. */
   restore(records: PluginRecords): Promise<void>;
   /** Announces the stop of the container with this sandbox. It then keeps its links until its clients have its last bytes. */
   expectStop(sandboxKey: string): Promise<void>;

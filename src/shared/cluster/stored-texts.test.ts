@@ -8,7 +8,6 @@ import {
   isUnhealthyExit,
   lacksImage,
   nodeArchitectureIn,
-  oldClosedPorts,
   PORT_REASONS,
   portReasonKind,
 } from "./stored-texts.ts";
@@ -29,11 +28,4 @@ it("a keeper's reasons keep their kinds", () => {
   for (const [kind, reason] of Object.entries(PORT_REASONS))
     assert.equal(portReasonKind(reason), kind);
   assert.equal(portReasonKind("no interface eth1"), "other");
-});
-
-it("the advice of 0.6.0's doctor gives the closed ports", () => {
-  const gossip = "start its daemon, or open 7946/tcp and 7946/udp in the firewalls of both hosts";
-  assert.deepEqual(oldClosedPorts(gossip), ["7946/tcp", "7946/udp"]);
-  assert.deepEqual(oldClosedPorts("open 2377/tcp in its host's firewall, and check"), ["2377/tcp"]);
-  assert.deepEqual(oldClosedPorts("do not open 2375/tcp in the firewall"), []);
 });

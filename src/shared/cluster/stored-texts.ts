@@ -1,5 +1,5 @@
 /**
- * Finds a kind in Weft's own sentences. Stored objects, Docker's API and nodes of 0.6.0 have these texts without a kind,
+ * Finds a kind in Weft's own sentences. Stored objects and Docker's API have these texts without a kind,
  * so the texts must not change. Give a new message a field with its kind instead.
  */
 import type { NetworkProblemKind } from "./objects/node.ts";
@@ -101,16 +101,8 @@ export function portReasonKind(reason: string): keyof typeof PORT_REASONS | "oth
 const TUNNEL_TEXTS =
   /: no tunnel$|^an MTU black hole |^\d+\/udp is closed from |^what it sends to /;
 
-/** A leader of 0.6.0 stores a network problem without its kind. */
+/** A store of 0.6.0 has network problems without their kinds. */
 export function oldNetworkProblemKind(text: string): NetworkProblemKind {
   if (text.startsWith("the network loses packets ")) return "loss";
   return TUNNEL_TEXTS.test(text) ? "tunnel" : "other";
-}
-
-const OPEN_PORTS =
-  /^(?:start its daemon, or )?open (\d+\/\w+(?: and \d+\/\w+)?) in [\w' ]*firewall/;
-
-/** The doctor of 0.6.0 names closed ports only in its advice. */
-export function oldClosedPorts(advice = ""): readonly string[] {
-  return OPEN_PORTS.exec(advice)?.[1]?.split(" and ") ?? [];
 }

@@ -33,7 +33,7 @@ import { type ApiCall, readRequest } from "../request/call.ts";
 
 /** The header that carries the image to the leader. */
 const IMAGE_HEADER = "x-weft-image";
-/** Its value if the service keeps its digest. A leader of 0.6.0 reads that as no image. */
+/** Its value if the service keeps its digest. */
 const STORED_DIGEST = "stored digest";
 const FIRST_CLI_WITHOUT_LOOKUP = 29;
 
