@@ -7,6 +7,7 @@ import { NotFoundError, UnavailableError } from "../../base/errors.ts";
 import { withoutRpcWords } from "../../base/text/rpc-words.ts";
 import { WARNING_HEADER } from "../../shared/cluster/nodes/manager-warning.ts";
 import { type DaemonLink, send } from "./connection/daemon-request.ts";
+import { environmentFor } from "./connection/docker-cli.ts";
 import { findDaemon } from "./connection/find-daemon.ts";
 import { UsageError } from "./usage-error.ts";
 import { warnOnce } from "./warn-once.ts";
@@ -43,6 +44,19 @@ export async function streamFromDaemon(
   signal: AbortSignal,
 ): Promise<IncomingMessage> {
   return await successful(await send(await linkTo(host), { path, signal }));
+}
+
+/**
+ * The environment for a child `docker`, which then reaches this command's daemon over the same SSH login. This process
+ * relays the child's connections, so it must not block while the child runs.
+ */
+export async function dockerEnvironment(host: string | undefined): Promise<NodeJS.ProcessEnv> {
+  return environmentFor(await linkTo(host));
+}
+
+/** The daemon as the user has chosen it, such as "the Docker context shop (ssh://root@n1)". */
+export async function daemonName(host: string | undefined): Promise<string> {
+  return (await linkTo(host)).name;
 }
 
 function linkTo(host: string | undefined): Promise<DaemonLink> {

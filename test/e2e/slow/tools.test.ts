@@ -4,17 +4,16 @@ import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { API_SOCKET, DISCOVERY_SOCKET } from "../../../src/base/net/engine-socket.ts";
-import { EXIT } from "../../../src/commands/cli/reports/why-text.ts";
+import { commandLine } from "../../../src/base/text/shell-command.ts";
 import { REPOSITORY } from "../../../src/lab/directories.ts";
 import { COMPOSE } from "../../../src/lab/docker-clis.ts";
 import type { Host } from "../../../src/lab/host.ts";
 import { Lab } from "../../../src/lab/lab.ts";
-import type { Machine } from "../../../src/lab/machine.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
 import { TRAEFIK } from "../../soak/stacks/places.ts";
-import { createLaptopUser, onLaptop } from "../../support/laptop-user.ts";
-import { prepareCIKey, SSHD } from "../../support/manual/ci-key.ts";
+import { LAPTOP_HOME, LabLaptop, SSHD } from "../../support/lab-laptop.ts";
+import { prepareCIKey } from "../../support/manual/ci-key.ts";
 import { Guide } from "../../support/manual/guide.ts";
 import { Swarm, weft } from "../../support/swarm.ts";
 import { ANSIBLE, TOFU, tofuSettings } from "../../support/tools.ts";
@@ -27,6 +26,8 @@ const ENV = {
   HOME: "/run",
   LC_ALL: "C.UTF-8",
 };
+
+const CI_KEY = "/run/manual/updates/ci";
 
 const missing = [TRAEFIK, COMPOSE, TOFU, SSHD, ANSIBLE, PROMETHEUS].find(
   (path) => !existsSync(path),
@@ -122,8 +123,10 @@ describe("Swarm's tools", { skip: skip ?? false }, () => {
     await until(async () => /only while a task/.test(await onWorker()), { what: "the refusal" });
   });
 
-  const ssh = (words: readonly string[], stdin = "") =>
-    swarm.client().exec(["ssh", "-i", "/run/manual/updates/ci", "ci@n1", ...words], { stdin });
+  const ssh = async (words: readonly string[], stdin = "") => {
+    const laptop = await LabLaptop.of(swarm.lab);
+    return await laptop.exec(commandLine("ssh", "-i", CI_KEY, "ci@n1", ...words), { stdin });
+  };
 
   it("the key for CI sets an image, and the log has its login", async () => {
     const guide = new Guide("guides/updates.md#deploy-from-ci", swarm.lab);
@@ -153,19 +156,13 @@ describe("Swarm's tools", { skip: skip ?? false }, () => {
     assert.equal((await ssh(["-s", "sftp"])).code, 2);
     assert.match((await ssh(["-tt"])).stderr, /PTY allocation request failed/);
     assert.match((await ssh(["-W", "127.0.0.1:22"])).stderr, /administratively prohibited/);
-    assert.equal(await pingThroughSSH(swarm.client(), "/run/manual/updates/ci"), "");
+    assert.equal(await pingThroughSSH(await LabLaptop.of(swarm.lab), CI_KEY), "");
     assert.equal(requests(), count);
   });
 
   it("Docker's CLI reaches a task over SSH, with a key that is not restricted", async () => {
-    const client = swarm.client();
-    const stdin = await client.execOk([
-      "sh",
-      "-ec",
-      "ssh-keygen -q -t ed25519 -N '' -f /run/admin; echo IdentityFile /run/admin >>/etc/ssh/ssh_config; cat /run/admin.pub",
-    ]);
-    await n1.execOk(["tee", "-a", "/var/lib/ci/.ssh/authorized_keys"], { stdin });
-    assert.equal(await pingThroughSSH(client, "/run/admin"), "OK");
+    const laptop = await LabLaptop.of(swarm.lab);
+    assert.equal(await pingThroughSSH(laptop, `${LAPTOP_HOME}/.ssh/id_ed25519`), "OK");
     await swarm.create(
       "shell",
       "--constraint=node.role==worker",
@@ -174,43 +171,11 @@ describe("Swarm's tools", { skip: skip ?? false }, () => {
       "sleep",
       "100000",
     );
+    await laptop.restartSSH(n1, "SetEnv=PATH=/usr/local/bin:/usr/bin:/bin");
     await weft(n1, "docker-socket", "cluster");
-    const count = ["docker", "-H", "ssh://ci@n1", "exec", "-i", "shell.1", "wc", "-c"];
-    assert.equal(Number(await client.execOk(count, { stdin: Buffer.alloc(1e6) })), 1e6);
+    const count = "docker -H ssh://ci@n1 exec -i shell.1 wc -c";
+    assert.equal(Number(await laptop.sh(count, { stdin: Buffer.alloc(1e6) })), 1e6);
     assert.match(n1.daemonLog(), /msg="stream" .* login=ci request="POST \/exec\//);
-    await weft(n1, "docker-socket", "engine");
-  });
-
-  it("weft follows a context over SSH, for a user without root", async () => {
-    const client = swarm.client();
-    const sh = (commands: string) => client.execOk(onLaptop(commands));
-    const fails = async (commands: string, status: number, message: RegExp) => {
-      const { code, stderr } = await client.exec(onLaptop(commands));
-      assert.match(stderr, message);
-      assert.equal(code, status);
-    };
-    await createLaptopUser(client, "/run/admin");
-    await fails("weft nodes --host ssh://ci@n1", 1, /reaches a Docker Engine, not Weft/);
-    await weft(n1, "docker-socket", "cluster");
-    assert.match(await sh("weft nodes --host ssh://ci@n1"), /n2/);
-    await sh("docker context create weft --docker host=ssh://ci@n1; docker context use weft");
-    assert.match(await sh("weft why shell --wait 5m"), /^shell is healthy/);
-    assert.match(await sh("echo 1 | weft secret set key -; docker secret ls"), /\n\w+ +key/);
-    assert.match(await sh("weft backup saved; weft backup --check saved"), /saved is complete/);
-    const ui = await client.spawn(onLaptop("exec weft ui"));
-    const url = await until(() => /http:\S+(?=\n)/.exec(ui.output())?.[0], { what: "the page" });
-    assert.match(await sh(`curl -sf ${url}`), /<html/);
-    const page = await client.spawn(["curl", "-sN", `${url}stream`]);
-    await until(() => page.output().includes("shell"), { what: "the page's services" });
-    await page.end();
-    await ui.end();
-    await fails("weft doctor", 2, /on a host where Weft is installed/);
-    await fails("weft volume move data n2", 2, /Type it on a manager/);
-    await fails(
-      "DOCKER_HOST=ssh://ci@n1:23 weft why",
-      EXIT.unknown,
-      /n1:23: .+Check that 'docker \S+n1:23"? version' works/s,
-    );
     await weft(n1, "docker-socket", "engine");
   });
 
@@ -274,25 +239,11 @@ describe("Swarm's tools", { skip: skip ?? false }, () => {
 });
 
 /** The API's answer through a forwarded socket. Empty if sshd refuses that. */
-async function pingThroughSSH(client: Machine, key: string): Promise<string> {
+async function pingThroughSSH(laptop: LabLaptop, key: string): Promise<string> {
   const socket = `${key}.sock`;
-  const ssh = await client.spawn([
-    "ssh",
-    "-i",
-    key,
-    "-N",
-    "-L",
-    `${socket}:${API_SOCKET}`,
-    "ci@n1",
-  ]);
-  await until(() => client.execOk(["ss", "-Hxl", "src", socket]), { what: "the forwarded socket" });
-  const { stdout } = await client.exec([
-    "curl",
-    "-s",
-    "--unix-socket",
-    socket,
-    "http://weft/_ping",
-  ]);
+  const ssh = await laptop.spawn(`exec ssh -i ${key} -N -L ${socket}:${API_SOCKET} ci@n1`);
+  await until(() => laptop.sh(`ss -Hxl src ${socket}`), { what: "the forwarded socket" });
+  const { stdout } = await laptop.exec(`curl -s --unix-socket ${socket} http://weft/_ping`);
   await ssh.end();
   return stdout;
 }

@@ -6,15 +6,17 @@ import { REPOSITORY } from "../../../src/lab/directories.ts";
 import { COMPOSE, DEBIAN_CLI } from "../../../src/lab/docker-clis.ts";
 import { Host } from "../../../src/lab/host.ts";
 import type { Lab } from "../../../src/lab/lab.ts";
+import type { RunResult } from "../../../src/lab/process.ts";
 import { traced } from "../../../src/lab/trace.ts";
 import { until } from "../../../src/lab/until.ts";
+import { LAPTOP_USER, LabLaptop } from "../lab-laptop.ts";
 import { textOf } from "./examples.ts";
 import { type CommandStep, isAsShown, type Step, stepsOf } from "./page-steps.ts";
 
 export interface GuideOptions {
   /** Texts of the page, and the lab's values for them. A function is called when its text is reached. */
   readonly replace?: Readonly<Record<string, string | (() => Promise<string>)>>;
-  /** Machines of the page, and the ones that type their commands. */
+  /** Machines of the page, and the ones that type their commands. The laptop's context names the page's n1. */
   readonly machines?: Readonly<Record<string, string>>;
   /** Commands that cannot run in a lab. */
   readonly skip?: RegExp;
@@ -30,6 +32,13 @@ const QUERY =
   /^(curl|dig|weft (why|mesh|trace|status)|(docker|weft)( \w+)? (ls|ps|services|inspect|logs|status))\b/;
 /** A step fails after this time. */
 const STEP_MS = Number(process.env["WEFT_GUIDE_SECONDS"] ?? 240) * 1000;
+
+const SSH_CONFIG = `Match user root
+  ControlMaster auto
+  ControlPath ~/.ssh/control-%C
+  ControlPersist 10m
+  ServerAliveInterval 10
+`;
 
 export class Guide {
   /** The working directory on every machine. */
@@ -102,6 +111,17 @@ export class Guide {
       await (verb === "start" ? machine.startUnit() : machine.stopUnit());
       return true;
     }
+    const { code, stdout } = await (machine instanceof Host
+      ? this.#typeOnHost(machine, text)
+      : this.#typeOnLaptop(text));
+    assert.ok(
+      output === "" ? code === 0 : isAsShown(stdout, output),
+      `${this.#page}: ${name}# ${text}\nended with ${code} and printed:\n${stdout}\nThe page shows:\n${output}`,
+    );
+    return true;
+  }
+
+  #typeOnHost(host: Host, text: string): Promise<RunResult> {
     // `weft setup` installs this CLI, and it is the oldest one that readers have.
     const script = [
       `mkdir -p ${this.directory}; cd ${this.directory}; exec 2>&1`,
@@ -109,15 +129,18 @@ export class Guide {
       text,
     ].join("\n");
     const env = { DOCKER_HOST: "unix:///run/weft.sock", ...this.#options.env };
-    const { code, stdout } = await machine.exec(["bash", "-ec", script], {
-      env,
-      timeoutMs: STEP_MS,
-    });
-    assert.ok(
-      output === "" ? code === 0 : isAsShown(stdout, output),
-      `${this.#page}: ${name}# ${text}\nended with ${code} and printed:\n${stdout}\nThe page shows:\n${output}`,
-    );
-    return true;
+    return host.exec(["bash", "-ec", script], { env, timeoutMs: STEP_MS });
+  }
+
+  async #typeOnLaptop(text: string): Promise<RunResult> {
+    const { directory } = this;
+    const { env = {}, machines } = this.#options;
+    const laptop = await LabLaptop.of(this.#lab);
+    const manager = this.#lab.hosts.find(({ name }) => name === (machines?.["n1"] ?? "n1"));
+    if (/\b(docker|weft|ssh) /.test(text)) await follow(laptop, manager ?? assert.fail("no n1"));
+    const own = `mkdir -p ${directory}; chown -R ${LAPTOP_USER} ${directory}; exec "$@"`;
+    const argv = laptop.argv(`exec 2>&1\n${text}`, { directory, env });
+    return await laptop.machine.exec(["sh", "-ec", own, "sh", ...argv], { timeoutMs: STEP_MS });
   }
 
   async #replaced(text: string): Promise<string> {
@@ -132,4 +155,15 @@ export class Guide {
   #machines() {
     return [...this.#lab.hosts, ...this.#lab.clients];
   }
+}
+
+/** The host of each laptop's current context. */
+const contexts = new WeakMap<LabLaptop, Host>();
+
+/** Gives the laptop the context and the SSH settings that the manual recommends. */
+async function follow(laptop: LabLaptop, manager: Host): Promise<void> {
+  if (contexts.get(laptop) === manager) return await laptop.reach(manager);
+  await laptop.write(".ssh/config", SSH_CONFIG);
+  await laptop.use(manager);
+  contexts.set(laptop, manager);
 }

@@ -13,7 +13,7 @@ export interface FileStep {
 export interface CommandStep {
   readonly kind: "command";
   readonly heading: string;
-  /** `n1#` is the host n1, and `$` is the client c1. */
+  /** `n1#` is the host n1, and `$` is the laptop, the client c1. */
   readonly machine: string;
   readonly text: string;
   readonly output: string;

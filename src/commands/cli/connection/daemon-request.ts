@@ -1,21 +1,23 @@
 /** Sends one HTTP request to a daemon. */
-import type { Agent, IncomingMessage, RequestOptions } from "node:http";
+import type { IncomingMessage, RequestOptions } from "node:http";
 import { UnavailableError } from "../../../base/errors.ts";
 import { request } from "../../../base/net/node-http.ts";
 
-/** Hints for failed connections. The socket's file stays when a daemon is killed. systemd closes connections to a stopped one. */
-const HINTS: Readonly<Record<string, string>> = {
-  ENOENT: " (is weft daemon running?)",
-  ECONNREFUSED: " (is weft daemon running?)",
-  ECONNRESET: " (is weft daemon running?)",
-  EPIPE: " (is weft daemon running?)",
-  EACCES: " (only root and the group docker may use it)",
-};
+export interface DaemonLink {
+  /** A `relay` is a socket of this process, which passes each connection on to another machine. */
+  readonly kind: "socket" | "relay";
+  /** For messages. */
+  readonly name: string;
+  readonly socketPath: string;
+}
 
-/** `name` is for messages. */
-export type DaemonLink =
-  | { readonly kind: "socket"; readonly name: string; readonly socketPath: string }
-  | { readonly kind: "dialed"; readonly name: string; readonly agent: Agent };
+export const START_ADVICE = "'systemctl start weft' starts the daemon";
+export const CONTEXT_ADVICE =
+  "'docker context use NAME' chooses a cluster, and 'docker context ls' lists the names";
+
+export function groupAdvice(user: string): string {
+  return `'sudo usermod -aG docker ${user}' admits the user from the next login on`;
+}
 
 /** Resolves with the answer, whose body is still to be read. */
 export function send(
@@ -23,13 +25,29 @@ export function send(
   options: RequestOptions,
   body?: string,
 ): Promise<IncomingMessage> {
-  const via = link.kind === "socket" ? { socketPath: link.socketPath } : { agent: link.agent };
   return new Promise((resolve, reject) => {
-    request({ ...options, ...via }, resolve)
+    request({ ...options, socketPath: link.socketPath }, resolve)
       .on("error", (cause: NodeJS.ErrnoException) => {
-        const hint = HINTS[cause.code ?? ""] ?? "";
-        reject(new UnavailableError(`${link.name}: ${cause.message}${hint}`, { cause }));
+        reject(new UnavailableError(`${link.name}: ${problemOf(link, cause)}`, { cause }));
       })
       .end(body);
   });
+}
+
+function problemOf({ kind }: DaemonLink, { code = "", message }: NodeJS.ErrnoException): string {
+  if (code === "ABORT_ERR") return "the daemon did not answer in time";
+  if (kind === "relay") return "the connection ended before the daemon's answer";
+  switch (code) {
+    case "ENOENT":
+      return `${message} (is weft daemon running?)\nOn a cluster's host, ${START_ADVICE}.\nOn another machine, ${CONTEXT_ADVICE}`;
+    // The socket's file stays when a daemon is killed. systemd closes connections to a stopped one.
+    case "ECONNREFUSED":
+    case "ECONNRESET":
+    case "EPIPE":
+      return `${message} (is weft daemon running?)\n${START_ADVICE}`;
+    case "EACCES":
+      return `${message} (only root and the group docker may use it)\n${groupAdvice("$USER")}`;
+    default:
+      return message;
+  }
 }

@@ -13,6 +13,13 @@ export interface DockerSetting {
   readonly name: string;
 }
 
+const USUAL_SOCKET = /^unix:\/\/(\/var)?\/run\/(weft|docker|docker-engine)\.sock$/;
+
+/** Whether the address is a standard socket of this host's Weft or Engine. */
+export function isUsualSocket(address: string): boolean {
+  return USUAL_SOCKET.test(address);
+}
+
 /** Has the CLI's order of precedence. It starts no program, so a host without a setting loses no time. */
 export function dockerSetting(): DockerSetting | undefined {
   const { DOCKER_HOST: host, DOCKER_CONTEXT: named } = process.env;

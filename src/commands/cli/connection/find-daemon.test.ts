@@ -1,4 +1,4 @@
-/** Docker's real CLI connects to daemons with fixed answers. test/e2e/slow/tools.test.ts has a real sshd. */
+/** Docker's real CLI connects to daemons with fixed answers. test/e2e/slow/laptop.test.ts has a real sshd. */
 import assert from "node:assert/strict";
 import { execFile, spawnSync } from "node:child_process";
 import { once } from "node:events";
@@ -13,6 +13,7 @@ import { promisify } from "node:util";
 import { dockerLine } from "../help/unknown-command.ts";
 import { useOwnEnvironment } from "../testing/own-environment.ts";
 import { type DaemonLink, send } from "./daemon-request.ts";
+import { environmentFor } from "./docker-cli.ts";
 import { findDaemon, findManagerSocket } from "./find-daemon.ts";
 import { stayOnThisHost } from "./local-commands.ts";
 
@@ -90,20 +91,38 @@ describe("the daemon that a command asks", { skip }, () => {
     env["DOCKER_HOST"] = await daemon("near", "unix");
     assert.equal(await asked(), "near");
     env["DOCKER_HOST"] = await daemon("far", "tcp");
-    await assert.rejects(asked(), /install Docker's CLI/);
+    await assert.rejects(asked(), /Install Docker's CLI: 'brew install docker'/);
   });
 
-  it("is the local one in place of a plain Engine, with a warning if that is remote", async () => {
-    env["DOCKER_HOST"] = await daemon("engine", "unix");
-    assert.deepEqual([await asked(), warnings], ["local", ""]);
-    env["DOCKER_HOST"] = await daemon("engine", "tcp");
+  it("is never the local one in place of a plain Engine", async () => {
+    for (const scheme of ["unix", "tcp"] as const) {
+      env["DOCKER_HOST"] = await daemon("engine", scheme);
+      await assert.rejects(asked(), /a Docker Engine, not Weft.*unset DOCKER_HOST.*start weft/s);
+    }
+    delete env["DOCKER_HOST"];
+    await useContext("desktop-linux", `unix://${directory}/engine.sock`);
+    await assert.rejects(asked(), /desktop-linux reaches a Docker Engine.*'docker context use /s);
+  });
+
+  it("is the local one for this host's own Docker socket", async () => {
+    env["DOCKER_HOST"] = "unix:///var/run/docker.sock";
     assert.equal(await asked(), "local");
-    assert.match(warnings, /reaches a Docker Engine, not Weft/);
+  });
+
+  it("is the one that a child docker reaches, whatever its variables name", async () => {
+    await useContext("far", await daemon("far", "tcp"));
+    const link = await findDaemon(undefined, local);
+    Object.assign(env, { DOCKER_CONTEXT: "default", DOCKER_TLS_VERIFY: "1" });
+    const child = promisify(execFile)("docker", ["system", "dial-stdio"], {
+      env: environmentFor(link),
+    });
+    child.child.stdin?.write("GET / HTTP/1.0\r\n\r\n");
+    assert.match((await child).stdout, /\r\n\r\nfar$/);
   });
 
   it("is never the local one in place of a setting that does not work", async () => {
     env["DOCKER_CONTEXT"] = "removed";
-    await assert.rejects(asked(), /the Docker context removed: /);
+    await assert.rejects(asked(), /the Docker context removed does not exist/);
     for (const scheme of ["unix", "tcp"] as const) {
       env["DOCKER_HOST"] = await daemon("stopped", scheme);
       servers.pop()?.close();

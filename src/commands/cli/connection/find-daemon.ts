@@ -1,44 +1,57 @@
 /** Decides which daemon a command asks. */
-import { text } from "node:stream/consumers";
+import { existsSync } from "node:fs";
+import type { Duplex } from "node:stream";
+import { systemClock } from "../../../base/clock.ts";
 import { UnavailableError } from "../../../base/errors.ts";
 import { API_SOCKET } from "../../../base/net/engine-socket.ts";
+import { command } from "../../../base/text/shell-command.ts";
 import { UsageError } from "../usage-error.ts";
-import { warnOnce } from "../warn-once.ts";
-import { type DaemonLink, send } from "./daemon-request.ts";
-import { dialAgent } from "./dial-agent.ts";
-import { addressOf, dockerSetting } from "./docker-setting.ts";
+import { CONTEXT_ADVICE, type DaemonLink, START_ADVICE, send } from "./daemon-request.ts";
+import { MISSING_CLI } from "./docker-cli.ts";
+import { addressOf, type DockerSetting, dockerSetting, isUsualSocket } from "./docker-setting.ts";
+import { greet, programConnection } from "./greeting.ts";
+import { startRelay } from "./relay.ts";
+import { SshDialer } from "./ssh-dialer.ts";
+import { SshLogin } from "./ssh-login.ts";
+import { sshTargetOf } from "./ssh-target.ts";
 
 export const LOCAL_HOST = `unix://${API_SOCKET}`;
 
-/** The first request includes the login, for which a key may need a touch. The command fails after this time. */
-const LOGIN_MS_MAX = 60_000;
+/** The command fails if a socket of Docker's setting does not answer within this time. */
+const ANSWER_MS_MAX = 60_000;
 
 /**
- * The first of these counts:
+ * The first of these counts. If its daemon does not answer, the command fails, because any other one may belong to
+ * another cluster.
  *
  * 1. `host`, from --host or WEFT_HOST.
- * 2. Docker's setting, unless a plain Engine answers there. No answer is an error, because `local` may be another cluster.
+ * 2. Docker's setting. This host's own Docker socket stands for `local`.
  * 3. `local`.
  */
 export async function findDaemon(
   host: string | undefined,
   local: string = LOCAL_HOST,
 ): Promise<DaemonLink> {
-  if (host !== undefined) return host.startsWith("ssh://") ? await bySSH(host) : bySocket(host);
+  if (host?.startsWith("ssh://")) return await bySSH(host, host);
   const setting = dockerSetting();
-  if (setting === undefined) return bySocket(local);
-  const { flag, value, name } = setting;
+  if (host !== undefined || setting === undefined) return bySocket(host ?? local);
+  const { flag, name } = setting;
   const address = addressOf(setting);
-  if (address === local) return bySocket(local);
-  // With the flag, a later `docker context use` does not redirect a running command.
-  const link: DaemonLink = address?.startsWith("unix:///")
-    ? { ...bySocket(address), name }
-    : { kind: "dialed", name, agent: dialAgent([`${flag}=${value}`]) };
-  if (!(await isPlainEngine(link))) return link;
-  // That host may belong to another cluster: its Engine answers while its Weft is stopped.
-  if (link.kind === "dialed")
-    warnOnce(`${engineProblem(name)}. This command asks ${local} instead`);
-  return bySocket(local);
+  if (address === undefined)
+    throw new UnavailableError(`${name} does not exist.\n${CONTEXT_ADVICE}`);
+  if (address.startsWith("ssh://"))
+    return await bySSH(flag === "--host" ? name : `${name} (${address})`, address);
+  if (!address.startsWith("unix:///")) return await startRelay(name, () => dialWithCLI(setting));
+  // A container may have Weft's socket only under Docker's path.
+  if (address === local || (isUsualSocket(address) && existsSync(socketPathOf(local))))
+    return bySocket(local);
+  const link = { ...bySocket(address), name };
+  const answer = await send(link, {
+    path: "/weft/node",
+    signal: AbortSignal.timeout(ANSWER_MS_MAX),
+  });
+  if (answer.resume().statusCode === 404) throw engineError(setting);
+  return link;
 }
 
 /** The daemon's unix:// address, for a command that cannot work from another machine. */
@@ -63,22 +76,29 @@ function bySocket(host: string): DaemonLink {
   return { kind: "socket", name: socketPath, socketPath };
 }
 
-async function bySSH(host: string): Promise<DaemonLink> {
-  const link: DaemonLink = { kind: "dialed", name: host, agent: dialAgent([`--host=${host}`]) };
-  if (!(await isPlainEngine(link))) return link;
-  throw new UnavailableError(`${engineProblem(host)}. 'weft doctor' on that host says why`);
+function bySSH(name: string, address: string): Promise<DaemonLink> {
+  const target = sshTargetOf(address);
+  const dialer = new SshDialer({ name, target, login: new SshLogin(target), clock: systemClock });
+  return startRelay(name, (signal) => dialer.dial(signal));
 }
 
-function engineProblem(name: string): string {
-  return `${name} reaches a Docker Engine, not Weft`;
+/** Docker's CLI knows the user's settings for TLS. With the flag, a later `docker context use` redirects no running command. */
+async function dialWithCLI(setting: DockerSetting): Promise<Duplex> {
+  const flag = `${setting.flag}=${setting.value}`;
+  const greeting = await greet(programConnection("docker", [flag, "system", "dial-stdio"]));
+  if (greeting.kind === "weft") return greeting.connection;
+  if (greeting.kind === "engine") throw engineError(setting);
+  const error = greeting.kind === "closed" ? greeting.error : undefined;
+  if (error?.code === "ENOENT") throw new UnavailableError(`${setting.name}: ${MISSING_CLI}`);
+  const check = command("docker", flag, "version");
+  throw new UnavailableError(
+    `${setting.name}: ${error?.message || "the daemon does not answer"}\nCheck that ${check} works`,
+  );
 }
 
-/** Weft knows this path in every state of its node. */
-async function isPlainEngine(link: DaemonLink): Promise<boolean> {
-  const answer = await send(link, {
-    path: "/weft/node",
-    signal: AbortSignal.timeout(LOGIN_MS_MAX),
-  });
-  await text(answer);
-  return answer.statusCode === 404;
+function engineError({ flag, name }: DockerSetting): Error {
+  const unset = flag === "--host" ? "After 'unset DOCKER_HOST', " : "";
+  return new UnavailableError(
+    `${name} reaches a Docker Engine, not Weft.\n${unset}${CONTEXT_ADVICE}.\nIf that Engine's host belongs to the cluster, ${START_ADVICE} there`,
+  );
 }

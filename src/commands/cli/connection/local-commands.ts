@@ -3,14 +3,7 @@ import { hostname } from "node:os";
 import { requireKernelAccess } from "../kernel-access.ts";
 import { UsageError } from "../usage-error.ts";
 import { warnOnce } from "../warn-once.ts";
-import { addressOf, dockerSetting } from "./docker-setting.ts";
-
-const USUAL_SOCKET = /^unix:\/\/(\/var)?\/run\/(weft|docker|docker-engine)\.sock$/;
-
-/** Whether the address is a standard socket of this host's Weft or Engine. */
-export function isUsualSocket(address: string): boolean {
-  return USUAL_SOCKET.test(address);
-}
+import { addressOf, dockerSetting, isUsualSocket } from "./docker-setting.ts";
 
 /**
  * Refuses another host in `named`, the value of --host. Docker's setting only causes a warning, because package scripts

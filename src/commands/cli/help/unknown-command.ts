@@ -3,8 +3,7 @@
 import { API_SOCKET } from "../../../base/net/engine-socket.ts";
 import { commandLine } from "../../../base/text/shell-command.ts";
 import { closestAction, suggestion } from "../../../base/text/typos.ts";
-import { addressOf, dockerSetting } from "../connection/docker-setting.ts";
-import { isUsualSocket } from "../connection/local-commands.ts";
+import { addressOf, dockerSetting, isUsualSocket } from "../connection/docker-setting.ts";
 
 /** Docker's commands that users try with `weft`, by the words that precede them in Docker's CLI. */
 const DOCKER_COMMANDS: Readonly<Record<string, readonly string[]>> = {
