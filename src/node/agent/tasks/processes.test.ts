@@ -1,8 +1,6 @@
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
 import { describe, it } from "node:test";
-import { until } from "../../../lab/until.ts";
-import { handlesSignal, taskProcesses, waitedMsIn, workedMsIn } from "./processes.ts";
+import { handlesSignal, taskProcesses, workedMsIn } from "./processes.ts";
 
 /** `caught` and `blocked`: masks as the kernel prints them, bit 0 for signal 1. */
 function status(caught: string, blocked = "0000000000000000", pids = "4242\t1"): string {
@@ -40,25 +38,7 @@ describe("the first process of a container", () => {
   });
 });
 
-describe("the work of a task", () => {
-  it("is its processes' time, with that of children that have ended", () => {
-    const before = "1 1 1 0 -1 4194560 100 200 0 0";
-    assert.equal(workedMsIn(`17 (a (b) c) S ${before} 5 6 7 8 20 0 1 0 33`), 260);
-  });
-
-  it("is recognized by the processes that it has started", async () => {
-    const child = spawn("sh", ["-c", "while :; do :; done & wait"], { detached: true });
-    try {
-      await until(async () => ((await taskProcesses.workedMs(child.pid ?? 0)) ?? 0) >= 100, {
-        what: "a tenth of a second's work",
-      });
-    } finally {
-      process.kill(-(child.pid ?? 0), "SIGKILL");
-    }
-    assert.equal(await taskProcesses.workedMs(2 ** 30), undefined);
-  });
-});
-
-it("a process's wait for the CPU is read in milliseconds, and is 0 where the kernel lacks it", () => {
-  assert.deepEqual(["40000000 1900000000 12\n", ""].map(waitedMsIn), [1_900, 0]);
+it("a process's processor time includes that of children that have ended", () => {
+  const before = "1 1 1 0 -1 4194560 100 200 0 0";
+  assert.equal(workedMsIn(`17 (a (b) c) S ${before} 5 6 7 8 20 0 1 0 33`), 260);
 });

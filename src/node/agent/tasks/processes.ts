@@ -20,8 +20,6 @@ export interface TaskProcessReader {
   servers(pid: number): Promise<TaskServers | undefined>;
   /** The kernel's socket counts by kind. Undefined if they cannot be read. Cheap, unlike the sockets themselves. */
   counts(pid: number): Promise<string | undefined>;
-  /** Time that the process and its children have used or awaited the CPU. Undefined if it cannot be read. */
-  workedMs(pid: number): Promise<number | undefined>;
   /** Whether the process reacts to this signal, by default SIGTERM. Undefined if the kernel does not show it now. */
   handles(pid: number, signal?: string): Promise<boolean | undefined>;
   /** Whether the process exists and belongs to this container. Another process may have got its ID. */
@@ -35,13 +33,6 @@ export const taskProcesses: TaskProcessReader = {
   sockets: socketsOf,
   servers: serversOf,
   counts: socketCountsOf,
-  workedMs: async (pid) => {
-    try {
-      return await workedMsOf(pid);
-    } catch {
-      return undefined;
-    }
-  },
   handles: async (pid, signal) => {
     const status = await readFile(`/proc/${pid}/status`, "latin1").catch(() => "");
     const wchan = await readFile(`/proc/${pid}/wchan`, "latin1").catch(() => NOT_ASLEEP);
@@ -67,39 +58,8 @@ export const taskProcesses: TaskProcessReader = {
   },
 };
 
-/** The CPU time of a task includes at most this many of its processes. */
-const PROCESSES_MAX = 50;
 /** The unit of processor time in /proc (USER_HZ). */
 const TICK_MS = 10;
-
-async function workedMsOf(first: number): Promise<number> {
-  let sum = await workedMsOfOne(first);
-  const left = await childrenOf(first);
-  for (let looked = 1; looked < PROCESSES_MAX; looked++) {
-    const pid = left.shift();
-    if (pid === undefined) break;
-    sum += await workedMsOfOne(pid).catch(() => 0);
-    left.push(...(await childrenOf(pid)));
-  }
-  return sum;
-}
-
-/** On a busy host a program mostly waits for the CPU, so that time counts too. Not every kernel records it. */
-async function workedMsOfOne(pid: number | string): Promise<number> {
-  const schedstat = await readFile(`/proc/${pid}/schedstat`, "latin1").catch(() => "");
-  return workedMsIn(await readFile(`/proc/${pid}/stat`, "latin1")) + waitedMsIn(schedstat);
-}
-
-/** The time on a run queue: the second field of schedstat, in nanoseconds. */
-export function waitedMsIn(schedstat: string): number {
-  return Number(schedstat.split(" ")[1] ?? 0) / 1e6;
-}
-
-/** None if the process has ended, or the kernel does not list its children. */
-async function childrenOf(pid: number | string): Promise<string[]> {
-  const children = await readFile(`/proc/${pid}/task/${pid}/children`, "latin1").catch(() => "");
-  return children.split(" ").filter((child) => child !== "");
-}
 
 /** Processor time of a process and its ended children (proc(5): utime, stime, cutime, cstime). */
 export function workedMsIn(stat: string): number {

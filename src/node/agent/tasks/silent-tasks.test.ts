@@ -76,7 +76,6 @@ function checked() {
       sockets,
       counts: async () => undefined,
       handles: async () => true,
-      workedMs: async () => 0,
       servers: async () => undefined,
       runsIn: () => true,
       memoryKills: () => 0,

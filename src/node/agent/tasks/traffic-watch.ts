@@ -32,14 +32,6 @@ import { servedKey } from "./task-status.ts";
  * as running at once. A health check gives better control.
  */
 export const SERVING_MS_MAX = 5_000;
-/**
- * The limit for a task that listens on no port yet but uses the CPU, such as a large program that is still starting. If
- * it counted as running, its clients would be refused, and an update would stop the tasks that serve.
- */
-export const BEGINNING_MS_MAX = 60_000;
-/** A program is busy if it uses at least the share WORKING of one CPU over WORK_MS. */
-const WORK_MS = 2_000;
-const WORKING = 0.05;
 /** The pause between two checks. It is shorter for a starting task, because its service may have no other. */
 const POLL_MS = 50;
 const POLL_STARTING_MS = 20;
@@ -118,14 +110,9 @@ export class TrafficWatch {
 
   /** Resolves when the task listens on its published ports, after a time limit, or at once if the sockets cannot be read. */
   async untilServed(pid: number, ports: readonly PortConfig[], signal: AbortSignal): Promise<void> {
-    const startedAt = this.#clock.monotonic();
-    const isWorking = this.#working(pid);
-    await this.#untilServing(pid, BEGINNING_MS_MAX, signal, async (served) => {
-      if (ports.every((port) => served.has(servedKey(port)))) return true;
-      const isAtWork = await isWorking();
-      const isPastUsualLimit = this.#clock.monotonic() - startedAt >= SERVING_MS_MAX;
-      return isPastUsualLimit && (served.size > 0 || !isAtWork);
-    });
+    await this.#untilServing(pid, signal, (served) =>
+      ports.every((port) => served.has(servedKey(port))),
+    );
   }
 
   /**
@@ -133,42 +120,19 @@ export class TrafficWatch {
    * that its image exposes.
    */
   async untilOneServed(pid: number, ports: readonly string[], signal: AbortSignal): Promise<void> {
-    await this.#untilServing(pid, SERVING_MS_MAX, signal, async (served) =>
-      ports.some((port) => served.has(port)),
-    );
+    await this.#untilServing(pid, signal, (served) => ports.some((port) => served.has(port)));
   }
 
   async #untilServing(
     pid: number,
-    timeoutMs: number,
     signal: AbortSignal,
-    isServing: (served: ReadonlySet<string>) => Promise<boolean>,
+    isServing: (served: ReadonlySet<string>) => boolean,
   ): Promise<void> {
     const check = async () => {
       const servers = await this.#reader.servers(pid);
-      return servers === undefined || (await isServing(servers.served)) ? "over" : "open";
+      return servers === undefined || isServing(servers.served) ? "over" : "open";
     };
-    await this.#poll(pid, timeoutMs, signal, check, POLL_STARTING_MS);
-  }
-
-  /**
-   * Returns a function that checks whether the task has used the CPU lately. CPU time that cannot be read counts as
-   * none.
-   */
-  #working(pid: number): () => Promise<boolean> {
-    let last: { readonly workedMs: number | undefined; readonly at: number } | undefined;
-    let isWorking = true;
-    return async () => {
-      const at = this.#clock.monotonic();
-      if (last !== undefined && at - last.at < WORK_MS) return isWorking;
-      const workedMs = await this.#reader.workedMs(pid);
-      if (last !== undefined) {
-        const share = ((workedMs ?? 0) - (last.workedMs ?? 0)) / (at - last.at);
-        isWorking = share >= WORKING;
-      }
-      last = { workedMs, at };
-      return isWorking;
-    };
+    await this.#poll(pid, SERVING_MS_MAX, signal, check, POLL_STARTING_MS);
   }
 
   /** The ports that IPv6 clients of this address reach, as "tcp/80", sorted. */

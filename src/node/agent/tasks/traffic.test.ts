@@ -17,13 +17,7 @@ import { httpConnection, tlsConnection } from "../testing/connection-states.ts";
 import { FakeNode } from "../testing/fake-node.ts";
 import { makeMesh, makeTask } from "../testing/fakes.ts";
 import type { TaskSockets } from "./task-sockets.ts";
-import {
-  ANSWER_MS,
-  BEGINNING_MS_MAX,
-  HANDSHAKE_MS,
-  PAUSE_MS_MAX,
-  SERVING_MS_MAX,
-} from "./traffic-watch.ts";
+import { ANSWER_MS, HANDSHAKE_MS, PAUSE_MS_MAX, SERVING_MS_MAX } from "./traffic-watch.ts";
 
 let directory: string;
 let node: FakeNode;
@@ -72,12 +66,6 @@ const stateNow = () => node.reporter.statuses.at(-1)?.status;
 async function pass(ms: number): Promise<void> {
   node.clock.advance(ms);
   await node.settle();
-}
-
-/** The same while the task takes this share of a processor. */
-async function work(ms: number, share: number): Promise<void> {
-  node.workedMs += ms * share;
-  await pass(ms);
 }
 
 describe("a task that publishes a port", () => {
@@ -199,27 +187,12 @@ describe("a task that publishes a port", () => {
     assert.equal(stateNow()?.state, "running");
   });
 
-  it("starts for as long as a large program takes to listen anywhere", async () => {
+  it("runs after that time if it listens on no port at all", async () => {
     node.sockets = sockets([]);
     await node.assign(publishing("tcp"));
-    for (let ms = 0; ms < 20_000; ms += 500) await work(500, 0.2);
+    await pass(SERVING_MS_MAX - 500);
     assert.equal(stateNow()?.state, "starting");
-    node.sockets = sockets(["tcp/80"]);
     await pass(500);
-    assert.equal(stateNow()?.state, "running");
-  });
-
-  it("runs also if it has not listened on any port for a minute", async () => {
-    node.sockets = sockets([]);
-    await node.assign(publishing("tcp"));
-    for (let ms = 0; ms < BEGINNING_MS_MAX; ms += 500) await work(500, 0.2);
-    assert.equal(stateNow()?.state, "running");
-  });
-
-  it("runs as soon as it is overdue when it does nothing", async () => {
-    node.sockets = sockets([]);
-    await node.assign(publishing("tcp"));
-    for (let ms = 0; ms < SERVING_MS_MAX + 500; ms += 500) await work(500, 0.01);
     assert.equal(stateNow()?.state, "running");
   });
 

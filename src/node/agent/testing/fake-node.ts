@@ -57,8 +57,6 @@ export class FakeNode {
   handlesSignals: boolean | undefined = true;
   /** The tasks' processes have ended, whatever the Engine reports. */
   haveProcessesEnded = false;
-  /** Processor time that the tasks have taken. */
-  workedMs = 0;
   /** Processes of the host that the kernel has killed for lack of memory. */
   memoryKills = 0;
   /** Undefined if they cannot be read. */
@@ -149,7 +147,6 @@ export class FakeNode {
             return this.socketCounts;
           },
           handles: async () => this.handlesSignals,
-          workedMs: async () => this.workedMs,
           memoryKills: () => this.memoryKills,
           runsIn: (_pid, containerID) =>
             !this.haveProcessesEnded &&
