@@ -55,10 +55,16 @@ export function taskContainers(swarmOf: () => Swarm): void {
     return JSON.parse(await worker.execOk(ask)) as KeeperStatus;
   }
 
-  async function assertCopiesDump(): Promise<void> {
+  async function assertRefusesStart(): Promise<void> {
     const id = (await worker.engineOk(["ps", "-aqf", "name=crashed"])).trim();
-    assert.match(await worker.dockerOk(["cp", `${id}:/dump`, "-"]), /evidence/);
-    assert.doesNotMatch(await worker.dockerOk(["cp", `${id}:/run/secrets`, "-"]), /sesame/);
+    const [task] = await swarm.tasks("crashed");
+    const isGone = async () =>
+      (await worker.exec(["test", "-e", `/run/weft/secrets/${task?.ID}`])).code !== 0;
+    await until(isGone, { what: "the secret's file to be removed" });
+    assert.match((await worker.docker(["start", id])).stderr, /\/run\/weft\/secrets/);
+    assert.equal(await worker.engineOk(["logs", id]), "password=sesame\n");
+    const copy = 'docker export "$0" | tar -xO dump';
+    assert.equal(await worker.execOk(["sh", "-c", copy, id]), "evidence\n");
   }
 
   before(async () => {
@@ -144,16 +150,21 @@ export function taskContainers(swarmOf: () => Swarm): void {
     await untilReplaced(serving);
   });
 
-  test("docker cp reads a failed task, without its secret", async () => {
+  test("docker start does not run a failed task without its secret", async () => {
     await swarm.manager.dockerOk(["secret", "create", "password", "-"], { stdin: "sesame" });
     await swarm.docker(
       ...["service", "create", "--detach", "--no-resolve-image", "--name=crashed", ...ON_WORKER],
       ...["--secret=password", "--restart-condition=none"],
-      ...["busybox", "sh", "-c", "echo evidence >/dump; exit 1"],
+      ...[
+        "busybox",
+        "sh",
+        "-c",
+        "echo password=$(cat /run/secrets/password); echo evidence >/dump; exit 1",
+      ],
     );
     const hasFailed = async () => (await swarm.tasks("crashed"))[0]?.Status.State === "failed";
     await until(hasFailed, { what: "the task to fail", ...SLOW });
-    await assertCopiesDump();
+    await assertRefusesStart();
   });
 
   test("tasks start in their overlay network after a boot with an empty keeper's file", async () => {
@@ -166,7 +177,7 @@ export function taskContainers(swarmOf: () => Swarm): void {
     await assertServed("pair", await swarm.running("pair"));
   });
 
-  test("docker cp still reads the failed task after that boot", assertCopiesDump);
+  test("docker start does not run it after that boot either", assertRefusesStart);
 
   test("the user's copy outlives its task, and the renamed container does not", async () => {
     await swarm.docker("service", "scale", "--detach", "pair=0");

@@ -1,6 +1,14 @@
 /** Secrets and configs as files of tasks, on a simulated node with a real directory. */
 import assert from "node:assert/strict";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, test } from "node:test";
@@ -46,10 +54,6 @@ const filesOf = () => {
     return [];
   }
 };
-const mountedTexts = () =>
-  node.engine
-    .containerOf("t1")
-    ?.config.mounts.map(({ source = "" }) => readFileSync(source, "utf8"));
 
 test("a task reads its secrets and configs where it asked for them, with their modes", async () => {
   node.secrets.set("s1", Buffer.from("hush"));
@@ -171,21 +175,25 @@ test("files outlive the daemon, and go with the task", async () => {
   assert.equal(node.reporter.statesOf("t1").at(-1), "running");
   assert.deepEqual(filesOf(), ["t1"]);
   await node.assign({ ...reading([secret("s1", "key")]), desiredState: "shutdown" });
-  assert.deepEqual(mountedTexts(), [""]);
-  await node.assign();
   assert.deepEqual(filesOf(), []);
 });
 
-test("a container that fails keeps empty files for docker cp, also after a reboot", async () => {
+/** The files that version 0.7.0 leaves for the ended task t1. */
+function leavePlaceholders(secrets: string): void {
+  mkdirSync(join(secrets, "t1"), { recursive: true });
+  for (const name of ["ended", "secret-0"]) writeFileSync(join(secrets, "t1", name), "");
+}
+
+test("a failed task has no files with which docker start could run it, also after an upgrade", async () => {
   node.secrets.set("s1", Buffer.from("hush"));
   await node.assign(reading([secret("s1", "key")]));
   node.engine.exit("t1", 1);
   await node.settle();
   assert.equal(node.reporter.statesOf("t1").at(-1), "failed");
-  assert.deepEqual(mountedTexts(), [""]);
-  rmSync(join(directory, "secrets"), { recursive: true });
+  assert.deepEqual(filesOf(), []);
+  leavePlaceholders(join(directory, "secrets"));
   await node.restart();
-  assert.deepEqual(mountedTexts(), [""]);
+  assert.deepEqual(filesOf(), []);
 });
 
 test("placeholders never pass for a task's secrets", async () => {
@@ -196,7 +204,7 @@ test("placeholders never pass for a task's secrets", async () => {
     engine: node.engine,
   });
   const task = reading([secret("s1", "key")]);
-  await files.leavePlaceholders(task);
+  leavePlaceholders(directory);
   assert.equal(await files.secretsOf(task), undefined);
   files.setPayloads({ ...NO_PAYLOADS, secrets: new Map([["s1", Buffer.from("hush")]]) });
   const platform = { os: "linux", architecture: "x86_64" };

@@ -1,8 +1,9 @@
 /**
  * Secrets and configs as files for tasks. Each task has a directory in memory, mounted read-only into its container. The data
- * comes from managers and is stored nowhere else. The files outlive the daemon and lose their data when the task ends.
+ * comes from managers and is stored nowhere else. The files outlive the daemon and are removed when the task ends, so the
+ * Engine refuses to start its container again.
  */
-import { mkdir, open, readdir, readFile, rename, rm, stat, writeFile } from "node:fs/promises";
+import { mkdir, open, readdir, readFile, rename, rm, stat } from "node:fs/promises";
 import { join, posix } from "node:path";
 import { ensureInMemory } from "../../../base/disk/memory-directory.ts";
 import { InvalidParameterError, UnavailableError } from "../../../base/errors.ts";
@@ -21,7 +22,7 @@ const DIRECTORY_MODE = 0o700;
 const PERMISSIONS = 0o777;
 /** Suffix of a directory that is being written. It is renamed when it is complete. */
 const UNFINISHED = ".next";
-/** This file marks a directory of placeholders. */
+/** Version 0.7.0 leaves empty files for an ended task, and marks their directory with this file. */
 const ENDED = "ended";
 
 export interface TaskFilesInit {
@@ -99,20 +100,10 @@ export class TaskFiles {
     return this.#run(() => this.#remove(taskID));
   }
 
-  /**
-   * Puts empty files in place of those that an ended task has lost. `docker cp` reads a container only if the sources
-   * of all its mounts exist. Never rejects.
-   */
-  async leavePlaceholders(task: Task): Promise<void> {
-    const entries = filesOf(task).map(({ entry }) => entry);
-    if (entries.length === 0) return;
-    const directory = join(this.#directory, task.id);
-    await this.#run(async () => {
-      if (await exists(directory)) return;
-      await this.#create(directory, async (unfinished) => {
-        for (const entry of [ENDED, ...entries])
-          await writeFile(join(unfinished, entry), "", { mode: 0o400 });
-      });
+  /** Removes the empty files of version 0.7.0, with which `docker start` would run an ended task. Never rejects. */
+  removePlaceholders(taskID: string): Promise<void> {
+    return this.#run(async () => {
+      if (await exists(join(this.#directory, taskID, ENDED))) await this.#remove(taskID);
     });
   }
 
@@ -147,25 +138,19 @@ export class TaskFiles {
     }
   }
 
+  /** The directory appears with all its files, or not at all. */
   async #write(directory: string, files: readonly TaskFile[], reader: Reader): Promise<void> {
     const contents = files.map((file) => this.#expandedContentOf(file, files, reader));
     const root = await this.#engine.containerRoot();
-    await this.#create(directory, async (unfinished) => {
-      for (const [index, file] of files.entries()) {
-        const content = contents[index] as Uint8Array;
-        await writeOne(join(unfinished, file.entry), file.target, content, root);
-      }
-    });
-  }
-
-  /** The directory appears with all its files, or not at all. */
-  async #create(directory: string, fill: (unfinished: string) => Promise<void>): Promise<void> {
     await mkdir(this.#directory, { recursive: true, mode: DIRECTORY_MODE });
     await this.#ensureInMemory(this.#directory);
     const unfinished = `${directory}${UNFINISHED}`;
     await rm(unfinished, { recursive: true, force: true });
     await mkdir(unfinished, { mode: DIRECTORY_MODE });
-    await fill(unfinished);
+    for (const [index, file] of files.entries()) {
+      const content = contents[index] as Uint8Array;
+      await writeOne(join(unfinished, file.entry), file.target, content, root);
+    }
     await rename(unfinished, directory);
   }
 

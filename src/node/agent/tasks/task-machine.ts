@@ -108,9 +108,7 @@ export class TaskMachine {
       drainingSince: drainingSince[id],
       onDrained: (durationMs) => meters.drain.observe(durationMs),
     });
-    // A boot removes the placeholders of an ended task's secrets.
-    if (isTerminal(this.status.state) && container !== undefined)
-      void files.leavePlaceholders(this.task);
+    if (isTerminal(this.status.state)) void files.removePlaceholders(id);
   }
 
   /** The task as it is now. */
@@ -437,8 +435,6 @@ export class TaskMachine {
     const found = this.watches.noteState(state, container, wasSignalled);
     if (this.#awaitsStart(state, container)) this.#components.ports.release(this.task.id);
     else if (isTerminal(state)) this.#releaseResources();
-    if (isTerminal(state) && container !== undefined)
-      void this.#components.files.leavePlaceholders(this.task);
     this.#status.set(withFindings(statusAfter(this.status, step, seen), found));
     this.watches.wait.end();
   }
