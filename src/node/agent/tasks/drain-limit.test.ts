@@ -5,6 +5,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, it } from "node:test";
 import type { Task } from "../../../shared/cluster/objects.ts";
+import {
+  makeIngress,
+  makeMeshEndpoint,
+  makeMeshService,
+} from "../../../shared/mesh/testing/mesh-parts.ts";
 import type { ConnectionState } from "../../datapath/index.ts";
 import { httpConnection, httpStream, tlsConnection } from "../testing/connection-states.ts";
 import { FakeNode } from "../testing/fake-node.ts";
@@ -110,6 +115,15 @@ for (const [name, stream] of Object.entries(STREAMS)) {
 it("a stream gets 10 s when the service shrinks and another task stays", async () => {
   node.agent.onMesh(makeMesh(2, [8080], ["t1", "t2"]));
   assert.equal(await signalSeconds(httpStream, { desiredState: "remove" }), 10);
+});
+
+it("a stream gets 3 s when all replicas are scaled to 0, and the others still drain", async () => {
+  const endpoints = ["t1", "t2"].map((taskID, index) =>
+    makeMeshEndpoint({ taskID, address: `10.0.0.${index + 1}`, state: "draining" }),
+  );
+  const services = [makeMeshService({ serviceID: "service-1", endpoints })];
+  node.agent.onMesh({ ...makeMesh(2), networks: [makeIngress({ services })] });
+  assert.equal(await signalSeconds(httpStream, { desiredState: "remove" }), 3);
 });
 
 it("a stream gets the grace period if the label waits for every connection", async () => {
