@@ -77,11 +77,16 @@ function stopSlowly(cluster: SimulatedCluster, { id }: Task): void {
   cluster.requested = (task) => (task.id === id ? "running" : task.desiredState);
 }
 
+const WORKER = { mode: { replicated: { replicas: 1 } }, task: ON_FAILURE };
+
 const ONE_SHOTS = {
   "a replicated job": {},
   "a global job": { mode: { globalJob: {} } },
   "a scheduled job": { spec: { labels: { "weft.schedule": "0 3 29 2 *" } } },
-  "a one-shot service": { mode: { replicated: { replicas: 1 } }, task: ON_FAILURE },
+  "a one-shot service with a wait": {
+    ...WORKER,
+    spec: { labels: { "weft.failover.after": "30s" } },
+  },
   "a global one-shot service": { mode: { global: {} }, task: { ...ON_FAILURE, ...ON_N1 } },
 } satisfies Record<string, Init>;
 
@@ -108,19 +113,9 @@ for (const [what, init] of Object.entries(ONE_SHOTS)) {
 
 for (const [what, init, waitMs] of [
   ["a job", {}, WAIT_MS],
-  ["a one-shot service", ONE_SHOTS["a one-shot service"], WAIT_MS],
+  ["a one-shot service with a wait", ONE_SHOTS["a one-shot service with a wait"], WAIT_MS],
   ["a job without a wait", { spec: { labels: { "weft.failover.after": "0" } } }, 0],
-  [
-    "a server with a health check",
-    {
-      mode: { replicated: { replicas: 1 } },
-      task: {
-        ...ON_FAILURE,
-        containerSpec: { image: "v1", healthcheck: { test: ["CMD", "true"] } },
-      },
-    },
-    0,
-  ],
+  ["a worker with the condition on-failure", WORKER, 0],
 ] as const) {
   test(`${what} leaves a dead node after ${waitMs} ms`, async () => {
     await using cluster = await started(init);
@@ -128,6 +123,21 @@ for (const [what, init, waitMs] of [
     assert.equal(cluster.spread("j"), waitMs === 0 ? "n2:1" : "");
     await cluster.advance(waitMs);
     assert.equal(cluster.spread("j"), "n2:1");
+  });
+}
+
+for (const [what, init, count] of [
+  ["a worker with the condition on-failure starts beside", WORKER, 2],
+  ["a one-shot service with a wait waits for", ONE_SHOTS["a one-shot service with a wait"], 1],
+] as const) {
+  test(`after scaling to 0 and back, ${what} its stopping task`, async () => {
+    await using cluster = await started(init);
+    stopSlowly(cluster, first(cluster));
+    for (const replicas of [0, 1]) {
+      await cluster.updateService("j", (spec) => ({ ...spec, mode: { replicated: { replicas } } }));
+      await cluster.settle();
+    }
+    assert.equal(runs(cluster).length, count);
   });
 }
 
@@ -156,8 +166,8 @@ for (const end of ["shutdown", "complete"] as const) {
 
 for (const isComplete of [false, true]) {
   test(`a one-shot service that returns ${isComplete ? "complete" : "running"} to its only node is not repeated`, async () => {
-    const { mode, task } = ONE_SHOTS["a one-shot service"];
-    await using cluster = await started({ mode, task: { ...task, ...ON_N1 } });
+    const { task, ...init } = ONE_SHOTS["a one-shot service with a wait"];
+    await using cluster = await started({ ...init, task: { ...task, ...ON_N1 } });
     const { id } = first(cluster);
     await cluster.changeNode("n1", { state: "down" });
     await cluster.advance(HOUR_MS);

@@ -5,7 +5,7 @@
 
 import { assert, unreachable } from "../../../base/assert.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
-import { isOneShot } from "../../../shared/cluster/services/one-shot.ts";
+import { runsAlone } from "../../../shared/cluster/services/one-shot.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { atHomeOf } from "../placement/failover.ts";
 import { atSource, frozenIn } from "../placement/frozen-volumes.ts";
@@ -48,7 +48,7 @@ function actionFor(context: SlotContext, slot: Slot, state: SlotState): readonly
     case "evicted":
       return [stopped(state.task), moved(context, state.task, slot, "ready")];
     case "leaving":
-      return [moved(context, state.task, slot, isOneShot(state.task) ? "ready" : "running")];
+      return [moved(context, state.task, slot, runsAlone(state.task) ? "ready" : "running")];
     case "closed":
       return [stopped(withoutAttempts(state.task))];
     case "unneeded":

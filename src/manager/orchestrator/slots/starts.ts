@@ -3,7 +3,7 @@
 import { onceForEach } from "../../../base/data/memo.ts";
 import { nodeStateOf, presenceIn, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Node, Task } from "../../../shared/cluster/objects.ts";
-import { isOneShot } from "../../../shared/cluster/services/one-shot.ts";
+import { runsAlone } from "../../../shared/cluster/services/one-shot.ts";
 import { isStopFirst } from "../../../shared/cluster/services/update-config.ts";
 import { keepsData } from "../../../shared/cluster/tasks/failover.ts";
 import { stopMsMaxOf } from "../../../shared/cluster/tasks/stop-times.ts";
@@ -37,7 +37,7 @@ function isSlotFree(context: SlotContext, task: Task, slot: Slot): boolean {
   const { isAtHome, isGivenUp } = task.orchestration ?? {};
   if (isAtHome && (isGivenUp || presenceIn(nodes, task) === "absent")) return false;
   if (slot.tasks.some((other) => other !== task && awaitsNodeIn(context, other))) return false;
-  if (isOneShotService(task) && !mayFollow(context, task, slot)) return false;
+  if (runsAloneInService(task) && !mayFollow(context, task, slot)) return false;
   if (isStopFirst(service) && slot.wanted.some((old) => stopsFirst(context, old, task)))
     return false;
   const stopping = slot.tasks.filter((other) => !isWanted(other) && blocksSuccessor(other, nodes));
@@ -92,12 +92,12 @@ export function hasWaitedForStop(deadlines: Deadlines, task: Task, old: Task): b
 }
 
 /** Jobs have their own rules, in `jobs/earlier-runs.ts`. */
-function isOneShotService(task: Task): boolean {
-  return task.jobIteration === undefined && isOneShot(task);
+function runsAloneInService(task: Task): boolean {
+  return task.jobIteration === undefined && runsAlone(task);
 }
 
 /**
- * Whether a one-shot service's task may get its order to run. Beside an absent task it must be able to start at once, and
+ * Whether a task that runs alone may get its order to run. Beside an absent task it must be able to start at once, and
  * beside a returned one it must not start.
  */
 function mayFollow(context: ServiceContext, task: Task, { tasks }: Slot): boolean {
@@ -123,7 +123,7 @@ const removedBySlot = onceForEach((context: SlotContext) =>
     context.tasks.filter(
       (task) =>
         task.desiredState === "remove" &&
-        (keepsData(task.spec) || isOneShotService(task) || awaitsNodeIn(context, task)),
+        (keepsData(task.spec) || runsAloneInService(task) || awaitsNodeIn(context, task)),
     ),
     slotKeyOf,
   ),

@@ -12,7 +12,6 @@ import {
   type Task,
   type TaskSpec,
 } from "../objects.ts";
-import { isOneShot } from "../services/one-shot.ts";
 import { isWanted, phaseOf } from "./task-lifecycle.ts";
 
 /** The wait of a task that must not run twice. It outlasts the restart of a switch or of a Docker Engine. */
@@ -112,13 +111,14 @@ function outlastsReboot(mount: Mount, node: Node | undefined): boolean {
 export function failoverOf(task: Task, node?: Node): Wait {
   const { serviceAnnotations, spec, slot, status } = task;
   if (slot === undefined) return NO_WAIT;
-  const mustWait = keepsData(spec) || (isOneShot(task) && !isTerminal(status.state));
+  const mustWait =
+    keepsData(spec) || (task.jobIteration !== undefined && !isTerminal(status.state));
   const isOnDisk = spec.containerSpec.mounts?.some((mount) => outlastsReboot(mount, node));
   const wait = isOnDisk ? dataWaitOf(node) : DEFAULT_WAIT;
   return LABELS.failover.of(serviceAnnotations.labels) ?? (mustWait ? wait : NO_WAIT);
 }
 
-/** Whether the task's successors belong on its node. A one-shot task only waits, and may be tried again anywhere. */
+/** Whether the task's successors belong on its node. A job's task only waits, and may be tried again anywhere. */
 export function makesHome(task: Task): boolean {
   const hasLabel = LABELS.failover.isSet(task.serviceAnnotations.labels);
   return keepsData(task.spec) || (hasLabel && failoverMsOf(task) > 0);
