@@ -75,25 +75,33 @@ describe("a node's findings", { skip: (await labUnavailable()) ?? false }, () =>
     await swarm.remove("slow");
   });
 
-  it("roll back an update to another port, while the old task serves", async () => {
+  it("pause an update until its task listens, while the old task serves", async () => {
     const update = ["--update-order", "start-first", "--update-failure-action", "rollback"];
     const [old] = await swarm.create("web", "-p", "8086:80", ...update, ...shell(serve("80")));
     await swarm.forwarding("web");
-    await swarm.docker("service", "update", "-d", "--args", `sh -c '${serve("81")}'`, "web");
+    const migrating = `httpd -p 81; until test -e /go; do sleep 1; done; ${serve("80")}`;
+    await swarm.docker("service", "update", "-d", "--args", `sh -c '${migrating}'`, "web");
     const format = "{{if .UpdateStatus}}{{.UpdateStatus.Message}}{{end}}";
     const answers = new Set<string>();
-    const look = async () => {
+    const saying = (text: string) => async () => {
       const url = `${swarm.manager.ip}:8086`;
       answers.add((await swarm.client().exec(["curl", "-s", "-m", "30", url])).stdout);
       const message = await swarm.docker("service", "inspect", "--format", format, "web");
-      return message.startsWith("rollback completed") && message;
+      return message.startsWith(text) && message;
     };
-    assert.equal(
-      await until(look, { what: "the rollback", timeoutMs: 180_000 }),
-      "rollback completed: the new task did not listen on 80/tcp like the old ones, but on 81/tcp",
+    assert.match(
+      await until(saying("update paused"), { what: "the pause", timeoutMs: 180_000 }),
+      /: the new task did not listen on 80\/tcp like the old ones, but on 81\/tcp$/,
     );
+    assert.match((await why("web")).stdout, /The update continues when the task\s+listens/);
+    const ids = (await swarm.manager.engineOk(["ps", "-q", "--no-trunc", "-f", "name=web"])).split(
+      "\n",
+    );
+    const next = ids.find((id) => id !== old?.containerID) ?? "";
+    await swarm.manager.engineOk(["exec", next, "touch", "/go"]);
+    await until(saying("update completed"), { what: "the update's end", timeoutMs: 180_000 });
     assert.deepEqual([...answers], ["hi\n"]);
-    assert.equal((await swarm.converged("web"))[0]?.id, old?.id);
+    assert.equal((await swarm.converged("web"))[0]?.containerID, next);
   });
 
   it("name the mistakes in routes, and the fixes work", { concurrency: true }, async (t) => {

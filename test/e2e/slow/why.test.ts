@@ -105,10 +105,10 @@ describe("weft why", { skip: (await labUnavailable()) ?? false }, () => {
   });
 
   it("waits for a stack's deploy, and names the reason of its rollback", async () => {
-    const deploy = (port: number) => {
+    const deploy = (command: string) => {
       const web = {
         image: "busybox",
-        command: `httpd -f -p ${port}`,
+        command,
         stop_signal: "SIGKILL",
         ports: ["8086:80"],
         deploy: { update_config: { failure_action: "rollback", order: "start-first" } },
@@ -122,13 +122,13 @@ describe("weft why", { skip: (await labUnavailable()) ?? false }, () => {
     };
     const wait = ["shop", "--wait", "4m"];
     const settled = /^shop_spare is stopped.*\n\nshop_web is healthy: 1 of 1/;
-    const rolledBack = /was rolled back: nothing listens on 80\/tcp; the task listens on 81/;
-    await deploy(80);
+    const rolledBack = /was rolled back: the program exits with status 1/;
+    await deploy("httpd -f");
     await ends(wait, 0, settled);
-    await deploy(81);
+    await deploy("false");
     await ends(wait, 1, rolledBack);
     await ends(wait, 1, rolledBack);
-    await deploy(80);
+    await deploy("httpd -f");
     await ends([...wait, "--format", "text"], 0, settled);
     await shell(swarm, `${CREATE} --name endless --mode replicated-job ${SLEEP}`);
     await ends(["endless", "--wait", "1s"], 4, /the time of --wait is over/);

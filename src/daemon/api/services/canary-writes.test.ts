@@ -227,8 +227,8 @@ test("a failed canary pauses the update until it is repeated", async () => {
   assert.equal(it.serving(), "v1 v1 v2@5");
 });
 
-test("a canary that does not listen like the old tasks fails", async () => {
-  await using it = await web(replicas(0));
+test("a canary that does not listen pauses the update until it listens", async () => {
+  await using it = await web({ ...replicas(0), ...onFailure("rollback") });
   const ports = [{ protocol: "tcp", first: 80, last: 80 }] as const;
   it.cluster.listening.set("v1", { served: ports, unserved: [], instead: [], afterMs: 1 });
   it.cluster.listening.set("v2", { served: [], unserved: ports, instead: [] });
@@ -237,6 +237,11 @@ test("a canary that does not listen like the old tasks fails", async () => {
   await it.cluster.advance(121_000);
   assert.equal(it.serving(), V1);
   assert.match(it.service().updateStatus?.message ?? "", /paused .* did not listen on 80\/tcp/);
+  const { id } = it.canary();
+  it.cluster.listening.set("v2", { served: ports, unserved: [], instead: [] });
+  await it.cluster.advance(1_000);
+  assert.deepEqual([it.canary().id, it.service().updateStatus?.state], [id, "updating"]);
+  assert.equal(it.serving(), `${V1} v2@5`);
 });
 
 test("with the failure action continue, a canary restarts by its policy", async () => {

@@ -87,7 +87,8 @@ export function promoteCanary(tx: Transaction, service: Service, isForced: boole
     throw new ConflictError(`service ${name} has no canary that waits: ${reason}`);
   }
   if (!isForced && mode.replicated?.replicas !== 0 && !hasServingCanary(tx, service)) {
-    const state = updateStatus?.state === "paused" ? "has failed" : "does not run";
+    const hasFailed = updateStatus?.state === "paused" && updateStatus.awaitedTask === undefined;
+    const state = hasFailed ? "has failed" : "does not run";
     throw new ConflictError(
       `the canary of service ${name} ${state}: see ${command("weft", "why", name)}, or continue without it with --force`,
     );

@@ -2,7 +2,7 @@
 
 import { defined } from "../../../base/data/defined.ts";
 import { command } from "../../../base/text/shell-command.ts";
-import type { Service, Task } from "../../../shared/cluster/objects.ts";
+import type { Service } from "../../../shared/cluster/objects.ts";
 import { canaryWaitOf } from "../../../shared/cluster/services/canary.ts";
 import { hasFailed } from "../../orchestrator/slots/restart-counts.ts";
 import { byAge, isCanary } from "../../orchestrator/slots/slots.ts";
@@ -10,7 +10,6 @@ import { isRefused } from "../../orchestrator/updates/missing-room.ts";
 import { type Cause, cause } from "../cause.ts";
 import { concerning, type Subject } from "../subject.ts";
 import { failureOf } from "../tasks/task-failure.ts";
-import { listenerProblem } from "../traffic/listener-causes.ts";
 import { slotName } from "../words.ts";
 import { stallingTaskOf } from "./update-obstacles.ts";
 
@@ -23,7 +22,11 @@ export function updateCauses(subject: Subject): readonly Cause[] {
       state === "paused"
         ? `, or go back with ${command("docker", "service", "rollback", spec.name)}`
         : "";
-    const fix = `Update the service again with a correction${back}.`;
+    const lead =
+      updateStatus.awaitedTask === undefined
+        ? "Update"
+        : "The update continues when the task listens. If it never will, update";
+    const fix = `${lead} the service again with a correction${back}.`;
     return [cause({ kind: "update-paused", severity: "warning", problem, fix })];
   }
   if (canaryWaitOf(subject.service) !== undefined) return withoutRoom(subject);
@@ -68,18 +71,17 @@ function rolledBack({ service, slots }: Subject): Cause {
   const earlier = slots
     .flatMap(({ tasks }) => tasks)
     .filter((task) => task.specVersion.index !== service.specVersion.index);
-  const { failure: recorded, cause: lack } = service.updateStatus ?? {};
+  const recorded = service.updateStatus?.failure;
   // A status that 0.5.0 has stored names no failure.
   const rejected =
     recorded?.specVersion ??
     earlier.reduce((newest, task) => Math.max(newest, task.specVersion.index), 0);
   const culprit = earlier
-    .filter((task) => task.specVersion.index === rejected && isBad(task))
+    .filter((task) => task.specVersion.index === rejected && hasFailed(task))
     .sort(byAge)
     .at(-1);
-  const failure = culprit && hasFailed(culprit) ? failureOf(culprit) : undefined;
-  const reason =
-    failure?.problem ?? (culprit && listenerProblem(culprit)) ?? recorded?.error ?? lack;
+  const failure = culprit && failureOf(culprit);
+  const reason = failure?.problem ?? recorded?.error;
   return cause({
     kind: "rolled-back",
     severity: "warning",
@@ -88,8 +90,4 @@ function rolledBack({ service, slots }: Subject): Cause {
     ...defined({ output: failure?.output }),
     ...concerning(culprit === undefined ? [] : [culprit]),
   });
-}
-
-function isBad(task: Task): boolean {
-  return hasFailed(task) || listenerProblem(task) !== undefined;
 }

@@ -10,7 +10,6 @@ import {
   type ServiceContext,
   type SlotContext,
 } from "../service-context.ts";
-import { hasMissedPorts } from "../updates/awaited-ports.ts";
 import { lacksRoom } from "../updates/missing-room.ts";
 import { nextVersionOf } from "../updates/next-version.ts";
 import { isRestartDelayOver } from "./restart-policy.ts";
@@ -51,8 +50,7 @@ function hasGap(context: SlotContext, { tasks, wanted }: Slot): boolean {
   const serving = wanted.filter((task) => isServing(task, context.nodes));
   // A drain may stop these tasks in the same plan.
   if (serving.length > 0) return serving.every(context.rules.mustLeave);
-  const hasFailed = (task: Task) => task.status.state === "failed" || hasMissedPorts(task);
-  if (tasks.some((task) => hasFailed(task) && !isDirty(context, task))) return false;
+  if (tasks.some((task) => task.status.state === "failed" && !isDirty(context, task))) return false;
   const isStarting = (task: Task) =>
     isInPhase(task, "pending", "starting") &&
     presenceIn(context.nodes, task) !== "absent" &&

@@ -21,7 +21,7 @@ import {
   type Task,
   type TaskState,
 } from "../../../shared/cluster/objects.ts";
-import { commonRanges } from "../../../shared/cluster/ports/port-ranges.ts";
+import { missedPorts } from "../../../shared/cluster/ports/missed-ports.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
 import { hasEnded, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import {
@@ -295,8 +295,8 @@ export class SimulatedCluster {
     if (state === "ready" && desired !== "running") return undefined;
     const listening = this.listening.get(image);
     if (state !== "ready" && listening === undefined) return undefined;
-    const { ports = [], mayRun } = task.orchestration?.awaitedPorts ?? {};
-    const isKept = mayRun !== true && commonRanges(ports, listening?.unserved ?? []).length > 0;
+    const mayRun = task.orchestration?.awaitedPorts?.mayRun === true;
+    const isKept = !mayRun && missedPorts(task, listening).length > 0;
     if (state !== "running" && !isKept) return this.fates.get(image) ?? "running";
     if (state === "ready") return "starting";
     return sameValue(listening, task.status.findings?.listening) ? undefined : state;

@@ -10,6 +10,8 @@ const GOOD: Listening = { served: [tcp(80)], unserved: [], instead: [], afterMs:
 const SILENT: Listening = { served: [], unserved: [tcp(80)], instead: [] };
 const listeningOn = (listener: Listener): Listening => ({ ...SILENT, instead: [listener] });
 const ELSEWHERE = listeningOn({ protocol: "tcp", port: 8080 });
+const TWO = { ...GOOD, served: [tcp(80), tcp(443)] };
+const ONE_OF_TWO = { ...SILENT, served: [tcp(443)] };
 const CAUSE = "the new task did not listen on 80/tcp like the old ones, but on 8080/tcp";
 
 interface UpdateInit extends Partial<UpdateConfig> {
@@ -72,30 +74,73 @@ test("start-first keeps the old task, also in a paused update", async () => {
   assert.equal(cluster.running("s")[0]?.id, old?.id);
 });
 
-test("the only task runs with its other ports, and its update is still rolled back", async () => {
-  await using cluster = await updating({ replicas: 1, failureAction: "rollback" });
-  await cluster.advance(29_999);
-  assert.equal(stateOf(cluster), "updating v2");
-  await cluster.advance(1);
-  assert.equal(stateOf(cluster), "rollback_started v1");
+for (const order of ["stop-first", "start-first"] as const) {
+  for (const replicas of [1, 3]) {
+    test(`${order} of ${replicas} never rolls back a long migration, and continues after it`, async () => {
+      await using cluster = await updating({ replicas, order, failureAction: "rollback" });
+      const migrating = wantedOf(cluster).find(({ spec }) => spec.containerSpec.image === "v2");
+      await cluster.advance(3_600_000);
+      assert.equal(statusOf(cluster)?.state, "paused");
+      cluster.listening.set("v2", GOOD);
+      await cluster.settle();
+      await cluster.advance(5_000);
+      assert.equal(stateOf(cluster), `completed${" v2".repeat(replicas)}`);
+      assert.ok(cluster.running("s").some(({ id }) => id === migrating?.id));
+    });
+  }
+}
+
+test("the failure action applies when an overdue task exits", async () => {
+  await using cluster = await updating({ failureAction: "rollback" });
+  await cluster.advance(30_000);
+  await cluster.endTask(startingOf(cluster)?.id ?? "", "failed");
+  await cluster.advance(10_000);
+  assert.equal(stateOf(cluster), "rollback_completed v1 v1");
+});
+
+test("an only task that exits late without having listened does not complete its update", async () => {
+  await using cluster = await updating({ replicas: 1 });
+  await cluster.advance(30_000);
+  await cluster.endTask(cluster.running("s")[0]?.id ?? "", "failed");
   await cluster.advance(5_000);
-  assert.equal(statusOf(cluster)?.message, `rollback completed: ${CAUSE}`);
+  await cluster.advance(30_000);
+  assert.equal(stateOf(cluster), "paused v2");
+});
+
+test("a task that listens does not end the pause for another one's failure", async () => {
+  await using cluster = await updating({ replicas: 3, parallelism: 2 });
+  await cluster.endTask(startingOf(cluster)?.id ?? "", "failed");
+  await cluster.advance(60_000);
+  cluster.listening.set("v2", GOOD);
+  await cluster.settle();
+  await cluster.advance(60_000);
+  assert.equal(stateOf(cluster), "paused v1 v2 v2");
+});
+
+test("the manager releases a task that its node keeps starting for a second port", async () => {
+  await using cluster = await updating({ from: TWO });
+  const task = startingOf(cluster) ?? assert.fail();
+  cluster.slow.add("n1").add("n2");
+  const findings = { listening: ONE_OF_TWO };
+  await cluster.store.update((tx) =>
+    tx.put("task", { ...task, status: { ...task.status, findings } }),
+  );
+  await cluster.settle();
+  assert.equal(startingOf(cluster)?.orchestration?.awaitedPorts, undefined);
 });
 
 const { afterMs: _afterMs, ...ADOPTED } = GOOD;
-const TWO = { ...GOOD, served: [tcp(80), tcp(443)] };
 const waits: readonly [string, UpdateInit, number][] = [
   ["on another port", {}, 30_000],
   ["at 127.0.0.1", { to: listeningOn({ protocol: "tcp", port: 80, onlyAt: "127.0.0.1" }) }, 30_000],
   ["nowhere", { to: SILENT }, 120_000],
   ["on a local port", { to: listeningOn({ protocol: "tcp", port: 9, onlyAt: "::1" }) }, 120_000],
-  ["on one of two ports", { from: TWO, to: { ...ELSEWHERE, served: [tcp(443)] } }, 120_000],
   ["elsewhere, after slow old tasks", { from: { ...GOOD, afterMs: 90_000 } }, 270_000],
   ["elsewhere, after old tasks of unknown speed", { from: ADOPTED }, 300_000],
   ["elsewhere, with a long monitoring time", { monitor: 600 * SECOND }, 600_000],
 ];
 for (const [name, init, waitMs] of waits) {
-  test(`a task that listens ${name} fails its update after ${waitMs / 1_000} s`, async () => {
+  test(`a task that listens ${name} pauses its update after ${waitMs / 1_000} s`, async () => {
     await using cluster = await updating(init);
     await cluster.advance(waitMs - 1);
     assert.equal(stateOf(cluster), "updating v1");
@@ -118,6 +163,7 @@ test("an update to a slow program waits for each task, and completes", async () 
 const FTP = { ...GOOD, served: [tcp(21), tcp(2_003)], unserved: [tcp(2_000, 2_002), tcp(2_004)] };
 const unchecked: readonly [string, UpdateInit][] = [
   ["no task ever listened on the port", { from: ELSEWHERE }],
+  ["the new version closes one of two ports", { from: TWO, to: ONE_OF_TWO }],
   ["the target port changes too", { to: { ...SILENT, unserved: [tcp(81)] } }],
   ["the old tasks' nodes report no sockets", { from: null }],
   ["the new tasks' nodes report no sockets", { to: null }],
@@ -150,12 +196,13 @@ test("an update waits for no port that only some of the old tasks have", async (
 });
 
 for (const order of ["stop-first", "start-first"] as const) {
-  test(`${order} continues while the failures are within their ratio`, async () => {
-    await using cluster = await updating({ replicas: 4, maxFailureRatio: 0.25, order });
+  test(`${order} pauses although a failure would be within the ratio`, async () => {
+    await using cluster = await updating({ replicas: 4, maxFailureRatio: 0.5, order });
     await cluster.advance(30_000);
-    assert.equal(statusOf(cluster)?.state, "updating");
-    await cluster.advance(30_000);
-    assert.equal(stateOf(cluster), order === "stop-first" ? "paused v1 v1" : "paused v1 v1 v1 v1");
+    assert.equal(
+      stateOf(cluster),
+      order === "stop-first" ? "paused v1 v1 v1" : "paused v1 v1 v1 v1",
+    );
   });
 }
 
@@ -169,7 +216,7 @@ test("a new leader continues the wait, and first gives the node time to report",
   assert.equal(stateOf(cluster), "paused v1");
 });
 
-test("a task does not fail its update while its daemon is away", async () => {
+test("a task does not pause its update while its daemon is away", async () => {
   await using cluster = await updating({});
   await cluster.advance(25_000);
   await cluster.changeNode(startingOf(cluster)?.nodeID ?? "", { state: "unknown" });
@@ -188,7 +235,7 @@ test("the successors of a new task wait for the same ports", async () => {
   assert.ok(startingOf(cluster));
 });
 
-test("a second bad update fails too, although no old task is left", async () => {
+test("a second bad update pauses too, although no old task is left", async () => {
   await using cluster = await updating({ replicas: 1 });
   await cluster.advance(30_000);
   cluster.listening.set("v3", ELSEWHERE);

@@ -1,6 +1,7 @@
 /**
- * An update's new task must listen where the old tasks did. Its node keeps it `starting` until then, so it gets no clients
- * and the update waits, as for a health check. This module chooses the ports, and decides when the wait has failed.
+ * An update's new task must listen on one of the old tasks' ports. Its node keeps it `starting` until then, so it gets no
+ * clients and the update waits. This module chooses the ports, and decides when the wait pauses the update. The task may
+ * be migrating a database, so the wait never stops it.
  */
 
 import { present } from "../../../base/data/defined.ts";
@@ -15,6 +16,7 @@ import {
   type PortRange,
   type Task,
 } from "../../../shared/cluster/objects.ts";
+import { missedPorts } from "../../../shared/cluster/ports/missed-ports.ts";
 import { commonRanges, portCount } from "../../../shared/cluster/ports/port-ranges.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
 import { configOf } from "../../../shared/cluster/services/update-config.ts";
@@ -71,7 +73,7 @@ export function keptPorts(task: Task | undefined): Pick<Orchestration, "awaitedP
   return { awaitedPorts: { ports: awaited.ports, afterMs: awaited.afterMs } };
 }
 
-/** Records when each wait begins, fails and ends. */
+/** Records when each wait begins, is overdue and ends. */
 export function noteAwaitedPorts(context: ServiceContext, tasks: readonly Task[]): readonly Task[] {
   const isUnchecked = configOf(context.service).failureAction === "continue";
   const serves = (task: Task) =>
@@ -80,8 +82,7 @@ export function noteAwaitedPorts(context: ServiceContext, tasks: readonly Task[]
   return changedTasks(tasks, (task) => {
     if (task.orchestration?.awaitedPorts === undefined || !isWanted(task)) return task;
     const { awaitedPorts: before, ...orchestration } = task.orchestration;
-    if (isUnchecked || (task.status.state === "running" && !lacksAwaitedPort(task)))
-      return { ...task, orchestration };
+    if (isUnchecked || hasEndedWait(task, before)) return { ...task, orchestration };
     if (!lacksAwaitedPort(task)) return task;
     isServed ??= tasks.some(serves);
     const lackingSince = before.lackingSince ?? context.deadlines.now;
@@ -97,6 +98,13 @@ export function noteAwaitedPorts(context: ServiceContext, tasks: readonly Task[]
     if (sameValue(awaitedPorts, before)) return task;
     return { ...task, orchestration: { ...orchestration, awaitedPorts } };
   });
+}
+
+/** A node of version 0.7.0 keeps the task `starting` for all ports, until the manager removes them. */
+function hasEndedWait(task: Task, { ports }: AwaitedPorts): boolean {
+  const { state, findings } = task.status;
+  if (state === "running") return !lacksAwaitedPort(task);
+  return state === "starting" && commonRanges(ports, findings?.listening?.served ?? []).length > 0;
 }
 
 function hasPortWaitTimedOut(
@@ -121,39 +129,31 @@ function hasPortWaitTimedOut(
 }
 
 /**
- * Whether the task has a socket that looks like the one for its clients, and none of the awaited ports. A socket at a
+ * Whether the task has a socket that looks like the one for its clients. A socket at a
  * loopback address counts only with the number of an awaited port.
  */
 function listensElsewhere({ status }: Task, { ports }: AwaitedPorts): boolean {
-  const { served = [], instead = [] } = status.findings?.listening ?? {};
+  const { instead = [] } = status.findings?.listening ?? {};
   const isAwaited = (port: number) =>
     ports.some(({ first, last }) => first <= port && port <= last);
-  return (
-    commonRanges(ports, served).length === 0 &&
-    instead.some(({ port, onlyAt }) => onlyAt === undefined || isAwaited(port))
-  );
+  return instead.some(({ port, onlyAt }) => onlyAt === undefined || isAwaited(port));
 }
 
-/** The awaited ports on which the task does not listen. */
-function lackedPorts({ orchestration, status }: Task): readonly PortRange[] {
-  const unserved = status.findings?.listening?.unserved ?? [];
-  return commonRanges(orchestration?.awaitedPorts?.ports ?? [], unserved);
-}
-
-/** Whether the task is alive and lacks an awaited port. */
+/** Whether the task is alive and listens on none of the awaited ports. */
 export function lacksAwaitedPort(task: Task): boolean {
-  const isAwaited = task.orchestration?.awaitedPorts !== undefined;
-  return isAwaited && !isTerminal(task.status.state) && lackedPorts(task).length > 0;
+  const { state, findings } = task.status;
+  return !isTerminal(state) && missedPorts(task, findings?.listening).length > 0;
 }
 
-/** Whether the task has failed its update. It is not stopped, and may still begin to listen. */
-export function hasMissedPorts({ orchestration }: Task): boolean {
-  return orchestration?.awaitedPorts?.isOverdue === true;
+/** Whether the task pauses its update. It is not stopped, and may still begin to listen. */
+export function isOverdue(task: Task): boolean {
+  const isLate = task.orchestration?.awaitedPorts?.isOverdue === true;
+  return isLate && isWanted(task) && lacksAwaitedPort(task);
 }
 
 /** For the update's message. */
 export function lackText(task: Task): string {
-  const lacked = lackedPorts(task).map(
+  const lacked = missedPorts(task, task.status.findings?.listening).map(
     ({ protocol, first, last }) => `${first === last ? first : `${first}-${last}`}/${protocol}`,
   );
   const instead = (task.status.findings?.listening?.instead ?? []).map(

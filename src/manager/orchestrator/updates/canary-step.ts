@@ -27,9 +27,9 @@ import { newTask, restarted } from "../slots/new-tasks.ts";
 import { hasFailed } from "../slots/restart-counts.ts";
 import { isRestartDelayOver, shouldRestart } from "../slots/restart-policy.ts";
 import { byAge, changedTasks, isCanary, type Slot, slotsOf, stopped } from "../slots/slots.ts";
-import { portsToAwait } from "./awaited-ports.ts";
+import { isOverdue, portsToAwait } from "./awaited-ports.ts";
 import { proofOf } from "./proof.ts";
-import { afterFailure, begun } from "./update-status.ts";
+import { afterFailure, begun, pausedFor, resumed } from "./update-status.ts";
 
 /** After the wait a canary becomes the update's first replacement. After a rollback it stops. */
 export function releaseStep(context: ServiceContext, tasks: readonly Task[]): readonly Task[] {
@@ -51,10 +51,11 @@ export interface CanaryInit {
 }
 
 /** Keeps one canary running, and fails the update with it. */
-export function canaryStep(context: ServiceContext, init: CanaryInit): Planned {
+export function canaryStep(stored: ServiceContext, init: CanaryInit): Planned {
   const { stable, wait, canaries: known } = init;
+  const context = { ...stored, service: resumed(stored.service, known) };
   const service = judged(context, known);
-  const isGoing = canaryWaitOf(service) !== undefined && service.updateStatus?.state !== "paused";
+  const isGoing = canaryWaitOf(service) !== undefined && !hasCanaryFailed(service);
   const kept = known.map((task) =>
     !isWanted(task) || (isGoing && mayContinue(context, task, init.rules)) ? task : stopped(task),
   );
@@ -73,11 +74,16 @@ function judged(context: ServiceContext, canaries: readonly Task[]): Service {
   const { service } = context;
   const { failureAction, maxFailureRatio = 0 } = configOf(service);
   const isTolerated = failureAction === "continue" || maxFailureRatio >= 1;
-  if (isTolerated || service.updateStatus?.state === "paused") return service;
+  if (isTolerated || hasCanaryFailed(service)) return service;
   const failed = canaries.find(
     (task) => isWanted(task) && !isDirty(context, task) && hasFailedEarly(context, task),
   );
   return failed === undefined ? service : afterFailure(context, begun(context), failed);
+}
+
+/** A pause for a canary that does not listen is no failure, so that canary continues. */
+function hasCanaryFailed({ updateStatus }: Service): boolean {
+  return updateStatus?.state === "paused" && updateStatus.awaitedTask === undefined;
 }
 
 function hasFailedEarly(context: ServiceContext, task: Task): boolean {
@@ -152,6 +158,9 @@ function withMessage(
   canaries: readonly Task[],
 ): Service {
   const { spec, updateStatus } = service;
+  const overdue = canaries.find(isOverdue);
+  if (overdue !== undefined)
+    return updateStatus?.awaitedTask === overdue.id ? service : pausedFor(service, overdue);
   const message = canaries.some((task) => isWanted(task) && isServing(task, nodes))
     ? `the canary gets ${percent}% of new connections: continue with ${command("weft", "promote", spec.name)}, or go back with ${command("docker", "service", "rollback", spec.name)}`
     : "update in progress: waiting for the canary to run";

@@ -23,7 +23,7 @@ import { isDirty, type ServiceContext } from "../service-context.ts";
 import { dueMsOf, failuresBefore, isPeriodic } from "../slots/restart-counts.ts";
 import { isEndedByPolicy, shouldRestart } from "../slots/restart-policy.ts";
 import { isCanary, isOnTrial, type Slot, slotsOf } from "../slots/slots.ts";
-import { hasMissedPorts, lacksAwaitedPort } from "./awaited-ports.ts";
+import { lacksAwaitedPort } from "./awaited-ports.ts";
 import { isRefused } from "./missing-room.ts";
 
 export type Proof =
@@ -49,8 +49,7 @@ export function proofOf(
   const task = latest.find((each) => isServing(each, nodes) && !lacksAwaitedPort(each));
   if (task === undefined) {
     const coming = latest.at(-1);
-    if (coming === undefined) return UNTRIED;
-    return { kind: hasMissedPorts(coming) ? "failed" : "starting", task: coming };
+    return coming === undefined ? UNTRIED : { kind: "starting", task: coming };
   }
   const { runningAt } = task.orchestration ?? {};
   // The task ran before the update began, as those that a rollback leaves alone.
@@ -80,17 +79,20 @@ export function recordedProofOf(
 }
 
 function outcomeOf(service: Service, task: Task): "passed" | "failed" | undefined {
-  if (countedFailures(service).has(task.id) || hasMissedPorts(task)) return "failed";
+  if (countedFailures(service).has(task.id)) return "failed";
   // An unhealthy task counts before its end, because its stop may take long.
   const { state, unhealthy = false, interrupted = false } = task.status;
   if (!isTerminal(state) && !unhealthy) return undefined;
-  const { runningAt, wasAway } = task.orchestration ?? {};
+  const { runningAt, wasAway, awaitedPorts } = task.orchestration ?? {};
   // The task has ended with its host, at an unknown time.
   if (wasAway === true) return undefined;
   const lifeMs = runningAt === undefined ? 0 : Date.parse(task.updatedAt) - Date.parse(runningAt);
   const isPeriodOver =
     state === "complete" && isPeriodic(task.spec) && shouldRestart(task) && !isCanary(task);
-  if (isPeriodOver || lifeMs > monitorMsOf(service, task)) return "passed";
+  if (isPeriodOver) return "passed";
+  // A task that has never listened proves nothing by a long life, so its successor is judged instead.
+  if (lifeMs > monitorMsOf(service, task))
+    return awaitedPorts?.lackingSince === undefined ? "passed" : undefined;
   if (interrupted || state === "shutdown") return undefined;
   // A failure is counted before its task is replaced. Any other unwanted task has failed while it was stopped.
   return isWanted(task) || !countsFailures(service) ? "failed" : undefined;

@@ -16,9 +16,9 @@ import { restoredSpec } from "../../../shared/cluster/services/scale-labels.ts";
 import { configOf } from "../../../shared/cluster/services/update-config.ts";
 import { isInPhase } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { awaitsNodeIn } from "../placement/failover.ts";
-import type { ServiceContext } from "../service-context.ts";
+import { isDirty, type ServiceContext } from "../service-context.ts";
 import type { Slot } from "../slots/slots.ts";
-import { hasMissedPorts, lackText } from "./awaited-ports.ts";
+import { isOverdue, lackText } from "./awaited-ports.ts";
 import { awaitedTasks, freeTurns, type JudgedSlot } from "./pace.ts";
 import { countsFailures, hasRecovered, proofOf } from "./proof.ts";
 import { isOutdated } from "./turns.ts";
@@ -39,10 +39,12 @@ interface Progress {
 
 /** `hasVacancies` means that the service gets further slots in this plan. */
 export function judgeUpdate(
-  before: ServiceContext,
+  stored: ServiceContext,
   slots: readonly Slot[],
   hasVacancies: boolean,
 ): Verdict {
+  const wanted = slots.flatMap((slot) => slot.wanted);
+  const before = { ...stored, service: resumed(stored.service, wanted) };
   const halted = (service: Service) => ({ service, turns: 0 });
   const known = before.service.updateStatus;
   if (known !== undefined && isUnfinished(known) && !isUnderWay(known)) {
@@ -58,6 +60,8 @@ export function judgeUpdate(
     return { service: context.service, turns: freeTurns(context, judged) };
   const service = withFailures(context, { judged, outdated });
   if (service.updateStatus?.state !== context.service.updateStatus?.state) return halted(service);
+  const overdue = wanted.find((task) => isOverdue(task) && !isDirty(context, task));
+  if (overdue !== undefined) return halted(pausedFor(service, overdue));
   const stall = stallOf(context, { judged, outdated });
   if (stall !== undefined) return halted(paused(service, stall));
   if (outdated.length > 0) return { service, turns: freeTurns(context, judged) };
@@ -133,13 +137,13 @@ function concluded(context: ServiceContext, judged: readonly JudgedSlot[]): Serv
 
 function completed(service: Service, status: UpdateStatus, now: string): Service {
   const isRollback = status.state === "rollback_started" || status.state === "rollback_paused";
-  const { failedTasks: _failedTasks, cause, ...shown } = status;
+  const { failedTasks: _failedTasks, ...shown } = status;
   return {
     ...service,
     updateStatus: {
       ...shown,
       state: isRollback ? "rollback_completed" : "completed",
-      message: isRollback ? withCause("rollback completed", cause) : "update completed",
+      message: isRollback ? "rollback completed" : "update completed",
       completedAt: now,
     },
   };
@@ -147,14 +151,13 @@ function completed(service: Service, status: UpdateStatus, now: string): Service
 
 /** The service after this task has failed its update: paused or rolled back. */
 export function afterFailure(context: ServiceContext, service: Service, task: Task): Service {
-  const cause = hasMissedPorts(task) ? lackText(task) : undefined;
-  const dueTo = withCause(`due to failure or early termination of task ${task.id}`, cause);
+  const dueTo = dueToFailureOf(task);
   const isRollback = service.updateStatus?.state === "rollback_started";
   if (configOf(service).failureAction !== "rollback")
     return paused(service, `update paused ${dueTo}`);
   if (isRollback) return paused(service, `rollback paused ${dueTo}`);
-  const failure = { specVersion: task.specVersion.index, error: cause ?? errorOf(task) };
-  return rolledBack(context, service, dueTo, { failure, ...defined({ cause }) });
+  const failure = { specVersion: task.specVersion.index, error: errorOf(task) };
+  return rolledBack(context, service, dueTo, { failure });
 }
 
 function errorOf({ status: { err, state, unhealthy } }: Task): string {
@@ -162,16 +165,36 @@ function errorOf({ status: { err, state, unhealthy } }: Task): string {
   return unhealthy === true ? "the new task is unhealthy" : `the new task has ended as ${state}`;
 }
 
-/** Docker's text comes first. */
-function withCause(text: string, cause: string | undefined): string {
-  return cause === undefined ? text : `${text}: ${cause}`;
+/** Docker's text. */
+function dueToFailureOf({ id }: Task): string {
+  return `due to failure or early termination of task ${id}`;
+}
+
+/** The service while this task is overdue. A rollback could kill a migration, so the failure action does not apply. */
+export function pausedFor(service: Service, task: Task): Service {
+  const message = `update paused ${dueToFailureOf(task)}: ${lackText(task)}`;
+  return paused(service, message, { awaitedTask: task.id });
+}
+
+/** Ends a pause for a task that is no longer overdue: it listens, has ended, or has left its slot. */
+export function resumed(service: Service, tasks: readonly Task[]): Service {
+  if (service.updateStatus?.awaitedTask === undefined) return service;
+  const { awaitedTask, ...status } = service.updateStatus;
+  if (status.state !== "paused" && status.state !== "rollback_paused")
+    return { ...service, updateStatus: status };
+  if (tasks.some((task) => task.id === awaitedTask && isOverdue(task))) return service;
+  const progress =
+    status.state === "paused"
+      ? ({ state: "updating", message: "update in progress" } as const)
+      : ({ state: "rollback_started", message: "rollback in progress" } as const);
+  return { ...service, updateStatus: { ...status, ...progress } };
 }
 
 function rolledBack(
   { nextRevision }: ServiceContext,
   service: Service,
   dueTo: string,
-  reasons: Pick<UpdateStatus, "cause" | "failure">,
+  reasons: Pick<UpdateStatus, "failure">,
 ): Service {
   // The credentials are for the new image's registry.
   const { previousSpec, previousRegistryAuth, registryAuth: _, updateStatus, ...rest } = service;
@@ -191,8 +214,12 @@ function rolledBack(
   };
 }
 
-function paused(service: Service, message: string): Service {
+function paused(
+  service: Service,
+  message: string,
+  wait: Pick<UpdateStatus, "awaitedTask"> = {},
+): Service {
   const status = service.updateStatus;
   const state = status?.state === "rollback_started" ? "rollback_paused" : "paused";
-  return { ...service, updateStatus: { ...status, state, message } };
+  return { ...service, updateStatus: { ...status, state, message, ...wait } };
 }

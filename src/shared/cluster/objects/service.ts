@@ -266,8 +266,8 @@ export const updateStatus = struct("swarm.UpdateStatus", {
   message: omittedWhenEmpty("Message", text, ""),
   /** The first failed task of each slot in this update. Not shown to users. */
   failedTasks: hidden<readonly TaskID[]>(),
-  /** Why the update is rolled back, if Docker's text does not say that. It follows the message at the end as well. */
-  cause: hidden<string>(),
+  /** The update is paused because this task does not listen, and continues by itself when that ends. */
+  awaitedTask: hidden<TaskID>(),
   /** The version and the error of the task that began the rollback. The rollback may remove that task with its slot. */
   failure: hidden<{ readonly specVersion: number; readonly error: string }>(),
 });

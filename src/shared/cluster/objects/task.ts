@@ -131,7 +131,7 @@ export interface Orchestration {
   readonly canaryPercent?: number;
   /** When the task was first seen running, if an update or a rebalancing monitors it. */
   readonly runningAt?: string;
-  /** Set on an update's new task until it listens on these ports. Its node keeps it `starting` meanwhile. */
+  /** Set on an update's new task until it listens on one of these ports. Its node keeps it `starting` meanwhile. */
   readonly awaitedPorts?: AwaitedPorts;
 }
 
@@ -140,11 +140,11 @@ export interface AwaitedPorts {
   readonly ports: readonly PortRange[];
   /** The longest time that an old task needed for that. */
   readonly afterMs: number;
-  /** When the task was first seen without one of the ports. */
+  /** When the task was first seen without any of the ports. */
   readonly lackingSince?: string;
   /** No other task of the service serves, so this one may run without the ports. */
   readonly mayRun?: true;
-  /** The wait is over. The task counts as a failure of the update. */
+  /** The wait has lasted so long that the update pauses. */
   readonly isOverdue?: true;
 }
 

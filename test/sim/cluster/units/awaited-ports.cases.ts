@@ -27,18 +27,20 @@ async function untilState(cluster: Cluster, state: string): Promise<void> {
 
 for (const order of ["stop-first", "start-first"]) {
   scenario(
-    `an update to another port with ${order} is rolled back, and no request is lost`,
+    `an update to another port with ${order} pauses until a correction, and no request is lost`,
     TWO,
     async (stage) => {
-      const { cluster, converge } = stage;
+      const { cluster, random, converge } = stage;
       await update(stage, order, "elsewhere:latest");
       await cluster.world.sleep(15_000);
       for (const node of cluster.nodes) {
         await node.stopDaemon();
         node.startDaemon();
       }
-      await untilState(cluster, "rollback_completed");
+      await untilState(cluster, "paused");
       assert.match(updateOf(cluster)?.message ?? "", /not listen on 80\/tcp .* on 8000\/tcp$/);
+      await setImage(cluster, random, "web1", "quick:latest");
+      await untilState(cluster, "completed");
       await converge();
       assert.deepEqual(new Set(imagesOf(cluster)), new Set(["quick:latest"]));
     },

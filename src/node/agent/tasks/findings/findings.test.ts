@@ -188,6 +188,12 @@ describe("a task that lacks a port for which an update waits", () => {
     assert.equal(statusNow()?.state, "running");
   });
 
+  it("runs when it listens on one of two awaited ports", async () => {
+    const both = { ...awaitedPorts, ports: [tcp(80), tcp(81)] };
+    await node.assign({ ...task, orchestration: { awaitedPorts: both } });
+    assert.equal(statusNow()?.state, "running");
+  });
+
   it("runs when the manager allows it", async () => {
     await node.assign({
       ...task,

@@ -13,7 +13,8 @@ import {
   type TaskFindings,
   type TaskStatus,
 } from "../../../../shared/cluster/objects.ts";
-import { commonRanges, portCount } from "../../../../shared/cluster/ports/port-ranges.ts";
+import { missedPorts } from "../../../../shared/cluster/ports/missed-ports.ts";
+import { portCount } from "../../../../shared/cluster/ports/port-ranges.ts";
 import { targetPortsOf } from "../../../../shared/cluster/ports/target-ports.ts";
 import { sameValue } from "../../../../shared/cluster/same-value.ts";
 import { mustStop } from "../../../../shared/protocol/assignment.ts";
@@ -87,7 +88,7 @@ export class ListenerWatch {
       const signal = AbortSignal.any([this.#components.signal, this.#watching.signal]);
       void this.#watch(pid, signal).catch(failHard);
     }
-    const mayRun = task.orchestration?.awaitedPorts?.mayRun === true || !this.#lacksAwaitedPort();
+    const mayRun = task.orchestration?.awaitedPorts?.mayRun === true || !this.#lacksAwaitedPorts();
     return isReady && this.#hasLooked && mayRun;
   }
 
@@ -104,10 +105,8 @@ export class ListenerWatch {
     if (hasNone && machine.status.findings?.listening) setFindings({ listening: undefined });
   }
 
-  /** Whether an update waits for a port on which the task does not listen. */
-  #lacksAwaitedPort(): boolean {
-    const awaited = this.#components.machine.task.orchestration?.awaitedPorts?.ports ?? [];
-    return commonRanges(awaited, this.#listening?.unserved ?? []).length > 0;
+  #lacksAwaitedPorts(): boolean {
+    return missedPorts(this.#components.machine.task, this.#listening).length > 0;
   }
 
   async #watch(pid: number, signal: AbortSignal): Promise<void> {
@@ -131,7 +130,7 @@ export class ListenerWatch {
 
   #pauseMs(changes: number, changedAt: number): number {
     const now = this.#components.clock.monotonic();
-    if (changes >= CHANGES_MAX && !this.#lacksAwaitedPort()) return RESTLESS_MS;
+    if (changes >= CHANGES_MAX && !this.#lacksAwaitedPorts()) return RESTLESS_MS;
     // The checks of all healthy tasks fall together, so that they wake an idle daemon only once.
     if (!this.#listening?.unserved.length) return STEADY_READ_MS - (now % STEADY_READ_MS);
     return Math.min(STEADY_READ_MS, Math.max(PAUSE_MS_MIN, (now - changedAt) * GROWTH));
@@ -158,7 +157,7 @@ export class ListenerWatch {
     if (found !== undefined) {
       this.#listening = { ...found, ...defined({ afterMs: this.#afterMs(found) }) };
       // Also an unchanged finding: the last daemon may have reported another one than it has written to its file.
-      if (machine.status.state === "running" || this.#lacksAwaitedPort())
+      if (machine.status.state === "running" || this.#lacksAwaitedPorts())
         setFindings(this.findings);
     }
     if (machine.status.state === "starting") onFound();
