@@ -12,6 +12,14 @@ import type { Host } from "../../../src/lab/host.ts";
 import { Lab } from "../../../src/lab/lab.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
+import {
+  COMBINATIONS,
+  DIFFERENCES,
+  differingLines,
+  INSIDE_VIEW,
+  NETWORKS,
+  viewOf,
+} from "./inside-view.ts";
 
 const FILES = join(REPOSITORY, "test/e2e/stacks/swarm");
 const SETTLED_MS = 180_000;
@@ -115,7 +123,53 @@ describe("stacks on Weft and on a Docker Swarm", {
     await deploy("windows", ["-"], `\uFEFF${text.replaceAll("\n", "\r\n")}`);
     await both(["stack", "rm", "windows"]);
   });
+
+  it("a task sees only the listed differences, with each set of networks and ports", async () => {
+    for (const [name, prefix] of Object.entries(NETWORKS))
+      await both(["network", "create", "--driver=overlay", `--subnet=${prefix}0/24`, name]);
+    for (const [index, { name, networks, port }] of COMBINATIONS.entries()) {
+      await both([
+        ...["service", "create", "--detach", "--no-resolve-image", `--name=${name}`],
+        ...networks.map((network) => `--network=${network}`),
+        ...(port === "none"
+          ? []
+          : [`--publish=mode=${port},published=${18_100 + index},target=80`]),
+        ...["busybox", "httpd", "-f"],
+      ]);
+    }
+    const list = ["service", "ls", "--filter=name=port-", "--format={{.Replicas}}"];
+    const allRun = async () => !(await both(list)).join().includes("0/1");
+    await until(allRun, { what: "all tasks to run", timeoutMs: SETTLED_MS });
+    const unlisted: string[] = [];
+    const unseen = new Set(DIFFERENCES.map(({ reason }) => reason));
+    for (const combination of COMBINATIONS) {
+      const [weft = [], swarm = []] = await Promise.all(
+        sides.map(({ host }) => insideOf(host, combination.name, combination.networks)),
+      );
+      for (const network of combination.networks)
+        assert.ok(weft.includes(`name: tasks.${combination.name}.${network} <${network}>`));
+      for (const line of differingLines(weft, swarm)) {
+        const listed = DIFFERENCES.find(
+          ({ appliesTo, lines }) => appliesTo(combination) && lines.test(line),
+        );
+        if (listed === undefined) unlisted.push(`${combination.name}: ${line}`);
+        else unseen.delete(listed.reason);
+      }
+    }
+    assert.deepEqual({ unlisted, unseen: [...unseen] }, { unlisted: [], unseen: [] });
+  });
 });
+
+async function insideOf(
+  host: Host,
+  service: string,
+  networks: readonly string[],
+): Promise<readonly string[]> {
+  const filter = `label=com.docker.swarm.service.name=${service}`;
+  const id = (await host.engineOk(["ps", "--quiet", "--filter", filter])).trim();
+  const script = ["sh", "-c", INSIDE_VIEW, "sh", service, ...networks];
+  return viewOf(await host.engineOk(["exec", id, ...script]), id);
+}
 
 /** Runs Docker's CLI in the directory of the stack files. */
 async function typed(

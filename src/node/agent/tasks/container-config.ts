@@ -4,6 +4,7 @@ import { defined, present } from "../../../base/data/defined.ts";
 import { InvalidParameterError } from "../../../base/errors.ts";
 import { isOfIPv6, withoutPrefixLength } from "../../../base/net/ip-address.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
+import { MESH_PREFIX } from "../../../shared/cluster/networks/endpoint-options.ts";
 import { isOnHostNetwork } from "../../../shared/cluster/networks/predefined-networks.ts";
 import { resourceVariables } from "../../../shared/cluster/nodes/generic-resources.ts";
 import type { Labels, Mount, PortConfig, Task } from "../../../shared/cluster/objects.ts";
@@ -59,6 +60,15 @@ function driverOptsOf(
   return options.length === 0 ? {} : { driverOpts: Object.fromEntries(options) };
 }
 
+/** On Docker Swarm, only a port in ingress mode puts a task into the ingress network. Otherwise `eth0` is another network's. */
+function meshInterfaceOf(task: Task): Pick<ContainerNetwork, "isMesh" | "interfacePrefix"> {
+  const isOnIngress = task.endpoint?.ports.some(({ publishMode }) => publishMode === "ingress");
+  const hasOthers = isOnOverlay(task) || (task.localNetworks ?? []).length > 0;
+  return isOnIngress !== true && hasOthers
+    ? { isMesh: true, interfacePrefix: MESH_PREFIX }
+    : { isMesh: true };
+}
+
 export interface ProvidedMounts {
   /** The mounts of the task's secrets and configs. */
   readonly files?: readonly Mount[];
@@ -80,7 +90,7 @@ export function containerConfigOf(
   const attached = task.networksAttachments.map(({ network, addresses }) => ({
     name: network.name,
     addresses: addresses.map(withoutPrefixLength),
-    ...(network.overlay === true ? driverOptsOf(task, network) : ({ isMesh: true } as const)),
+    ...(network.overlay === true ? driverOptsOf(task, network) : meshInterfaceOf(task)),
   }));
   const local = (task.localNetworks ?? []).map((network) => ({
     name: network.name,

@@ -169,7 +169,7 @@ it("security options have the form of `docker run`", () => {
 
 it("`eth0` is the interface that Docker Swarm names so, and the mesh's has another name if necessary", () => {
   const mesh = { name: "ingress", addresses: ["10.255.0.6"], isMesh: true } as const;
-  const of = (name: string) => ({ name, addresses: [] });
+  const of = (name: string) => ({ name, addresses: name === "lan" ? [] : ["10.0.1.2"] });
   const order = (names: readonly string[], internal = "") =>
     inOrder([...names.map(of), mesh], (name) => name === internal).map(
       ({ name, interfacePrefix = "eth" }) => `${name} ${interfacePrefix}`,
@@ -177,4 +177,5 @@ it("`eth0` is the interface that Docker Swarm names so, and the mesh's has anoth
   assert.deepEqual(order(["shop"]), ["ingress eth", "shop eth"]);
   assert.deepEqual(order(["shop", "db"]), ["ingress mesh", "db eth", "shop eth"]);
   assert.deepEqual(order(["db"], "db"), ["ingress eth", "db eth"]);
+  assert.deepEqual(order(["lan"]), ["ingress mesh", "lan eth"]);
 });

@@ -65,15 +65,16 @@ export function endpointConfigOf({
 /**
  * The mesh's network, then the others in the order of their interfaces.
  *
- * Docker Swarm numbers interfaces by the networks' names, internal networks last. The Engine numbers Weft's in the same
- * way, but gives `eth0` to the mesh, which has the default route. So the mesh's interface has a name of its own where
- * `eth0` is another network's. From version 28 on, the Engine numbers the other networks in any order.
+ * Docker Swarm numbers interfaces by the networks' names, local networks first and internal ones last. The Engine
+ * numbers Weft's in the same way, but gives `eth0` to the mesh, which has the default route. So the mesh's interface has a
+ * name of its own where `eth0` is another network's. From version 28 on, the Engine numbers networks in any order.
  */
 export function inOrder(
   networks: readonly ContainerNetwork[],
   isInternal: (name: string) => boolean,
 ): readonly ContainerNetwork[] {
-  const keyOf = ({ name }: ContainerNetwork) => `${isInternal(name) ? 1 : 0}${name}`;
+  const keyOf = ({ name, addresses }: ContainerNetwork) =>
+    `${isInternal(name) ? 1 : 0}${addresses.length === 0 ? 0 : 1}${name}`;
   const sorted = networks.toSorted((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1));
   const mesh = sorted.find(({ isMesh }) => isMesh === true);
   if (mesh === undefined) return sorted;
