@@ -114,7 +114,7 @@ class FailureBench {
     const isAnswered = await answers(probing);
     const [event, start] = [Date.now(), performance.now()];
     const failing = failure === "crash" ? this.#victim.crash() : this.#victim.cut();
-    await this.#cluster.until(() => this.#isDown(), `${this.#victim.name} to be down`);
+    await this.#cluster.until(() => this.#isNoticed(), `the failure of ${this.#victim.name}`);
     const noticedMs = performance.now() - start;
     await this.#cluster.untilRunning(REPLICAS, SERVICE, id);
     const runningElsewhereMs = performance.now() - start;
@@ -181,8 +181,8 @@ class FailureBench {
     await this.#cluster.until(isOver, "no task to be left");
   }
 
-  async #isDown(): Promise<boolean> {
-    return (await this.#cluster.nodes()).get(this.#victim.name)?.state === "down";
+  async #isNoticed(): Promise<boolean> {
+    return (await this.#cluster.nodes()).get(this.#victim.name)?.state !== "ready";
   }
 
   #manage(...args: readonly string[]): Promise<string> {

@@ -61,7 +61,10 @@ export async function crashWorker(cluster: LargeCluster, worker: Host): Promise<
     serving(await api.tasks()).filter(({ nodeID }) => nodeID !== id).length === before.length;
   const start = performance.now();
   await worker.crash();
-  await cluster.until(async () => (await node())?.state === "down", `${worker.name} to be down`);
+  await cluster.until(
+    async () => (await node())?.state !== "ready",
+    `the failure of ${worker.name}`,
+  );
   const noticedMs = performance.now() - start;
   await cluster.until(isReplaced, `the tasks of ${worker.name} to run elsewhere`);
   const runningElsewhereMs = performance.now() - start;

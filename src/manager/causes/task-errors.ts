@@ -8,6 +8,7 @@ import { hasFailed } from "../orchestrator/slots/restart-counts.ts";
 import type { Snapshot } from "../store/store.ts";
 import type { Cause } from "./cause.ts";
 import { diagnoser } from "./diagnosis.ts";
+import { absenceOf } from "./nodes/silence-remarks.ts";
 import { copyProgress } from "./tasks/image-copies.ts";
 import { type Failure, failureOf } from "./tasks/task-failure.ts";
 import { waitedMs, waitOf } from "./tasks/task-waits.ts";
@@ -39,7 +40,7 @@ export function taskErrors(snapshot: Snapshot, nowMs: number): (task: Task) => s
     const isLong =
       added.length === 0 && task.status.findings?.waiting && waitedMs(task, nowMs) > LONG_WAIT_MS;
     const wait = copyProgress(task) ?? (isLong ? waitOf(task, nowMs) : undefined);
-    const texts = [err, wait, ...added].filter((text) => text !== undefined);
+    const texts = [err, absenceOf(task), wait, ...added].filter((text) => text !== undefined);
     return texts.length === 0 ? undefined : shortList(texts, SEPARATOR, SHOWN_MAX + 1);
   };
 }

@@ -13,7 +13,7 @@ import type { Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import { type EndpointProbe, tcpEndpointProbe } from "../../base/net/endpoint-probe.ts";
 import type { NodeIdentity } from "../../shared/certificates/identity.ts";
-import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
+import { hasNoTasksLeft, nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
 import { isTaskStateAtLeast, type Node, type Task } from "../../shared/cluster/objects.ts";
 import type { KernelQuestion } from "../../shared/mesh/kernel-mesh.ts";
 import { meshOf } from "../../shared/mesh/mesh-table.ts";
@@ -47,7 +47,7 @@ import { Heartbeats } from "./nodes/heartbeat.ts";
 import { NodeLiveness } from "./nodes/liveness.ts";
 import type { Absence } from "./nodes/liveness-step.ts";
 import { NetworkDiagnosis } from "./nodes/network-diagnosis.ts";
-import { markAllUnknown } from "./nodes/node-writes.ts";
+import { addSilence, markAllUnknown } from "./nodes/node-writes.ts";
 import { StateWriter } from "./nodes/state-writer.ts";
 import { RelayBroker } from "./relay-broker.ts";
 import { ReportWriter } from "./report-writer.ts";
@@ -127,6 +127,8 @@ export class Dispatcher implements Startable {
           ({ nodeId = "" }) => (sessions.get(nodeId)?.applied ?? 0) > 0,
         ),
       isWaitedFor: (nodeID) => isWaitedFor(store.view(), nodeID),
+      hasNoTasksLeft: (nodeID) => hasNoTasksLeft(store.view().get("node", nodeID as NodeID)),
+      onShortSilence: (nodeID, ms) => this.#onShortSilence(nodeID, ms),
       onAbsence: (nodeID, absence) => this.#onAbsence(nodeID, absence),
       onEvidence: (nodeID) => this.#updates.markNode(nodeID),
       requestHeartbeat: (nodeID) => {
@@ -197,19 +199,22 @@ export class Dispatcher implements Startable {
   /** Begins to watch a node in the state that the previous leader has stored. */
   #watchStored(node: Node, isElected: boolean): void {
     const state = nodeStateOf(node);
-    const downMs = Math.max(0, this.#clock.now() - Date.parse(node.updatedAt));
+    const awayMs = Math.max(0, this.#clock.now() - Date.parse(node.updatedAt));
     switch (state.kind) {
       case "ready":
         return this.#liveness.remember(node.id, isElected ? "ready" : "awaited");
       case "never connected":
-        if (state.hasTimedOut) return this.#liveness.remember(node.id, "down", downMs);
+        if (state.hasTimedOut) return this.#liveness.remember(node.id, "unreachable", { awayMs });
         return this.#liveness.remember(node.id, "awaited");
       case "reconnecting":
       case "daemon away":
       case "Engine away":
         return this.#liveness.remember(node.id, "awaited");
       case "unreachable":
-        return this.#liveness.remember(node.id, state.isHung ? "hung" : "down", downMs);
+        return this.#liveness.remember(node.id, state.isHung ? "hung" : "unreachable", {
+          awayMs,
+          isSuspected: state.isSuspected,
+        });
       case "left":
       case "removed":
         return;
@@ -324,6 +329,15 @@ export class Dispatcher implements Startable {
     });
     this.#sessions.get(nodeID)?.cut();
     this.#stateWriter.set(nodeID, absence);
+  }
+
+  /** The record only serves a remark, so a failed write is not repeated. */
+  #onShortSilence(nodeID: string, ms: number): void {
+    const silence = { endedAt: new Date(this.#clock.now()).toISOString(), ms: Math.round(ms) };
+    this.#log.info("node answers again", { nodeID, silentMs: silence.ms });
+    addSilence(this.#store, nodeID, silence).catch((error: unknown) => {
+      this.#log.debug("a node's silence is not stored", { nodeID, error });
+    });
   }
 
   #onEvent(event: StoreEvent): void {

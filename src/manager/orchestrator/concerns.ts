@@ -1,6 +1,10 @@
 /** Decides which changes in the store matter to the orchestrator. */
 import { onceForEach } from "../../base/data/memo.ts";
-import { nodeStateOf, servesNothing } from "../../shared/cluster/nodes/node-state.ts";
+import {
+  isExpectedBack,
+  nodeStateOf,
+  servesNothing,
+} from "../../shared/cluster/nodes/node-state.ts";
 import {
   isTaskStateAtLeast,
   type Node,
@@ -33,8 +37,7 @@ export function servicesConcernedBy(change: Change, snapshot: Snapshot): readonl
     case "node": {
       // From here on a refused task counts as hopeless, whichever service it belongs to.
       const before = change.action === "update" ? change.old : change.object;
-      const reconnects = (node: Node) => nodeStateOf(node).kind === "reconnecting";
-      if (reconnects(before) && !snapshot.list("node").some(reconnects))
+      if (isExpectedBack(before) && !snapshot.list("node").some(isExpectedBack))
         return snapshot.list("service").map(({ id }) => id);
       if (change.action === "update" && isSameToTasks(change.object, change.old)) return [];
       const here = snapshot.tasksOfNode(change.object.id).map(({ serviceID }) => serviceID);
@@ -104,12 +107,12 @@ export function changesPlan(task: Task, old: Task): boolean {
   return state !== old.status.state && isTaskStateAtLeast(state, "running");
 }
 
-/** Whether the waits for the node continue. They do when a failed node fails in another way. */
+/** Whether the waits for the node continue. They do when a suspected node is down, or fails in another way. */
 export function isAsReachable(node: Node, old: Node): boolean {
+  const [isLost, wasLost] = [node, old].map((each) => servesNothing(nodeStateOf(each)));
+  if (isLost || wasLost) return isLost === wasLost;
   return (
-    node.status.state === old.status.state &&
-    servesNothing(nodeStateOf(node)) === servesNothing(nodeStateOf(old)) &&
-    sameValue(node.status.lostTasks, old.status.lostTasks)
+    node.status.state === old.status.state && sameValue(node.status.lostTasks, old.status.lostTasks)
   );
 }
 
@@ -119,7 +122,7 @@ export function isSameToTasks(node: Node, old: Node): boolean {
     isAsReachable(node, old) &&
     nodeStateOf(node).kind === nodeStateOf(old).kind &&
     node.status.addr === old.status.addr &&
-    node.isFlapping === old.isFlapping &&
+    node.status.state === old.status.state &&
     sameValue(node.spec, old.spec) &&
     sameValue(node.description, old.description)
   );

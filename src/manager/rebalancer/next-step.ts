@@ -1,7 +1,7 @@
 /** Decides whether a planned move begins, and when a begun one is over. Pure, except for new IDs. */
 
 import { newID, type TaskID } from "../../base/ids.ts";
-import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
+import { isExpectedBack } from "../../shared/cluster/nodes/node-state.ts";
 import {
   isTerminal,
   type Move,
@@ -91,7 +91,7 @@ function beginning(snapshot: Snapshot, rebalancing: Rebalancing, move: Move): St
   if (obstacle !== undefined) return obstacle;
   // After a restart, the manager knows the nodes' states only when they have connected.
   const ends = [move.from, move.to].flatMap((id) => snapshot.get("node", id) ?? []);
-  if (ends.some((node) => nodeStateOf(node).kind === "reconnecting")) return { kind: "wait" };
+  if (ends.some(isExpectedBack)) return { kind: "wait" };
   const service = snapshot.get("service", move.serviceID);
   const slot = snapshot.tasksOfService(move.serviceID).filter((task) => task.slot === move.slot);
   const task = service && movableTaskOf(snapshot, service, slot);
@@ -118,8 +118,7 @@ function obstacleOf(
   if (reason !== undefined) return skipped(`the service stays: ${reason}`);
   const node = snapshot.get("node", to);
   if (node === undefined) return skipped("the node was removed");
-  const takesTasks =
-    unavailability(node) === undefined || nodeStateOf(node).kind === "reconnecting";
+  const takesTasks = unavailability(node) === undefined || isExpectedBack(node);
   return takesTasks ? undefined : skipped(`node ${nodeName(node)} takes no tasks`);
 }
 

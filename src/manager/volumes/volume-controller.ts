@@ -2,11 +2,13 @@
  * The leading manager's loop for cluster volumes. It creates and deletes volumes, and makes each one available to the
  * nodes whose tasks use it. A plugin that fails or hangs delays only its own volumes.
  */
+
 import type { Clock, Timer } from "../../base/clock.ts";
 import { messageOf, SystemError } from "../../base/errors.ts";
 import type { NodeID, VolumeID } from "../../base/ids.ts";
 import { Reconciler, type Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
+import { isDownOrSuspected } from "../../shared/cluster/nodes/node-state.ts";
 import type { PublishStatus, Volume } from "../../shared/cluster/objects.ts";
 import { isSamePlugin } from "../../shared/cluster/plugin-names.ts";
 import type { PluginSecrets } from "../../shared/plugins/csi-plugin.ts";
@@ -101,7 +103,7 @@ export class VolumeController implements Startable {
 
   #noteDownNodes(view: Snapshot): void {
     const { clock } = this.#components;
-    const down = view.list("node").filter(({ status }) => status.state === "down");
+    const down = view.list("node").filter(isDownOrSuspected);
     const ids = new Set<NodeID>(down.map(({ id }) => id));
     for (const id of this.#downSince.keys()) if (!ids.has(id)) this.#downSince.delete(id);
     const now = clock.monotonic();

@@ -118,8 +118,8 @@ describe("hosts that fail", { skip: (await labUnavailable()) ?? false }, () => {
     const crashedAt = performance.now();
     const since = () => Math.round(performance.now() - crashedAt);
     await host.crash();
-    const isDown = async () => (await swarm.node(host.name)).Status.State === "down";
-    await until(isDown, { what: `${host.name} to be down` });
+    const isNoticed = async () => (await swarm.node(host.name)).Status.State !== "ready";
+    await until(isNoticed, { what: `the failure of ${host.name}` });
     const noticed = since();
     const probes = alive.flatMap(({ ip }) =>
       Array.from({ length: 10 }, () => ({ kind: "http" as const, address: ip, port: WEB })),
@@ -133,7 +133,7 @@ describe("hosts that fail", { skip: (await labUnavailable()) ?? false }, () => {
     const forgotten = since();
     await onlyIsElsewhere(host);
     const elsewhere = since();
-    t.diagnostic(`down after ${noticed} ms, forgotten ${forgotten}, elsewhere ${elsewhere}`);
+    t.diagnostic(`noticed after ${noticed} ms, forgotten ${forgotten}, elsewhere ${elsewhere}`);
     assert.ok(noticed <= NOTICED_MS && forgotten <= NOTICED_MS + 1_000);
     assert.ok(elsewhere <= ELSEWHERE_MS);
 

@@ -9,6 +9,7 @@ import type { Host } from "../../../src/lab/host.ts";
 import type { Place } from "../../../src/lab/place.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
+import { STATUS_MESSAGES } from "../../../src/shared/cluster/stored-texts.ts";
 import { whileHung, whilePaused } from "../../support/half-dead.ts";
 import { probe } from "../../support/probing.ts";
 import { Swarm, weft } from "../../support/swarm.ts";
@@ -38,7 +39,8 @@ describe("a worker that is half dead", { skip: (await labUnavailable()) ?? false
   const inCaller = (...argv: string[]) => n1.engine(["exec", "caller", ...argv]);
   const curl = (from: Place, ...args: string[]) =>
     from.exec(["curl", "-sSfm", "60", ...args], { timeoutMs: 90_000 });
-  const isState = async (state: string) => (await swarm.node("n2")).Status.State === state;
+  const untilStatus = (message: string) =>
+    until(async () => (await swarm.node("n2")).Status.Message === message, { what: message });
   const addressesOf = async (name: string) =>
     (await caller.exec(["busybox", "nslookup", "-type=a", `${name}.`, "127.0.0.11"])).stdout.match(
       /\b10\.[\d.]+/g,
@@ -102,6 +104,19 @@ describe("a worker that is half dead", { skip: (await labUnavailable()) ?? false
   });
   after(() => swarm?.[Symbol.asyncDispose]());
 
+  test("paused for seconds: no task starts or stops, and weft why remarks on it", async () => {
+    const tasks = await swarm.create("beat", "--replicas=2", "--no-resolve-image", "nginx");
+    assert.ok(tasks.some(({ host }) => host === n2));
+    await whilePaused(n2, () => untilStatus(STATUS_MESSAGES.silentHost));
+    await swarm.allReady();
+    assert.deepEqual(
+      (await swarm.tasks("beat")).map(({ ID, Status }) => `${ID} ${Status.State}`).sort(),
+      tasks.map(({ id }) => `${id} running`).sort(),
+    );
+    assert.match((await weft(n1, "why", "n2")).stdout, /n2 was silent for a short time/);
+    await swarm.remove("beat");
+  });
+
   test("paused: an only task keeps its connections, and its new clients wait", async () => {
     const ways = [
       [swarm.client(), n1.ip, "8081"],
@@ -123,7 +138,7 @@ describe("a worker that is half dead", { skip: (await labUnavailable()) ?? false
       const waiting = [storeErrors(), inCaller("wget", "-qO-", "tasks.store")] as const;
       await assertWebAnswers([n1.ip, n1.ipv6]);
       for (const { stderr } of await Promise.all(early)) assert.equal(stderr, "");
-      await until(() => isState("down"), { what: "n2 to be down" });
+      await untilStatus(STATUS_MESSAGES.silentHost);
       return waiting;
     });
     assert.deepEqual([await errors, (await byName).stderr], [[], ""]);
@@ -132,7 +147,7 @@ describe("a worker that is half dead", { skip: (await labUnavailable()) ?? false
     for (const client of kept) assert.match(client.output(), /200 OK/);
   });
 
-  test("hung behind a firewall: it is down, and loses its clients and floating addresses", async () => {
+  test("hung behind a firewall: it loses its clients and floating addresses", async () => {
     const holds = async (host: Host) => {
       const listed = await host.execOk(["ip", "-br", "address"]);
       return FLOATING.every((address) => listed.includes(`${address}/`));
@@ -140,7 +155,7 @@ describe("a worker that is half dead", { skip: (await labUnavailable()) ?? false
     for (const address of FLOATING) await weft(n1, "floating", "move", address, "n2");
     await until(() => holds(n2), { what: "n2 to hold the addresses" });
     await whileHung(n2, async () => {
-      await until(() => isState("down"), { what: "n2 to be down" });
+      await untilStatus(STATUS_MESSAGES.hung);
       assert.match((await weft(n1, "why")).stdout, /the node hangs/);
       await avoided();
       await until(() => holds(n1), { what: "n1 to hold the addresses" });

@@ -2,6 +2,7 @@
 import type { Random } from "../../../src/base/random.ts";
 import { servedPorts } from "./checks/convergence.ts";
 import { hostDies, taskDies } from "./checks/limits.ts";
+import { hostsFallSilent } from "./checks/short-silences.ts";
 import { type Cluster, CommandError } from "./cluster.ts";
 import { type Fault, victim } from "./faults/fault.ts";
 import { isolate, resetConnections } from "./faults/networks.ts";
@@ -46,6 +47,7 @@ export const ROUNDS: readonly Round[] = [
     },
   },
   { name: "a host dies", weight: 1, play: hostDies },
+  { name: "hosts are silent for seconds", weight: 1, play: hostsFallSilent },
   { name: "a task dies", weight: 0.5, play: taskDies },
   {
     name: "hosts are cut off for seconds",

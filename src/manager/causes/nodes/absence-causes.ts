@@ -2,7 +2,7 @@
 
 import { command } from "../../../base/text/shell-command.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
-import { presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
+import { isSuspected, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import { isJob, type Node, type Service, type Task } from "../../../shared/cluster/objects.ts";
 import {
   awaitsNode,
@@ -10,6 +10,7 @@ import {
   isJobOutcomeUnknown,
   keepsData,
   mayReclaimSlot,
+  outlastsSuspicion,
 } from "../../../shared/cluster/tasks/failover.ts";
 import { isInPhase, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { mayBeReplaced } from "../../local-volumes/dismissals.ts";
@@ -43,7 +44,8 @@ export function absenceCauses({ snapshot, service, slots, running }: Subject): r
       const tasks = group.map(({ task }) => task);
       const nodes = [...new Set(group.map(({ node }) => node))];
       const isCovered = tasks.every(({ slot }) => served.has(slot));
-      const absence = `${namesOf(nodes)} ${nodes.length === 1 ? "is" : "are"} down`;
+      const state = nodes.every(isSuspected) ? "silent" : "down";
+      const absence = `${namesOf(nodes)} ${nodes.length === 1 ? "is" : "are"} ${state}`;
       const [first, home] = [tasks[0] as Task, nodes[0] as Node];
       const stays =
         !isCovered &&
@@ -108,6 +110,8 @@ function waitOf(snapshot: Snapshot, task: Task, node: Node): string {
     return LABELS.volumes.isSet(labels)
       ? `${LABELS.volumes.name}=stay: ${waits}`
       : `${waits}, which has its data`;
+  if (outlastsSuspicion(task, node) && failoverOf(task, node).ms === 0)
+    return "the task is replaced unless its node answers within three heartbeat periods";
   const limit = failoverText(task, node);
   return LABELS.failover.isSet(labels)
     ? `${limit}: ${waits}`

@@ -63,7 +63,7 @@ export function returnFix(node: Node): string {
       return `Finish the join of ${name}, or repeat it.`;
     case "reconnecting":
     case "daemon away":
-      return state.isHostSilent ? forHost : forDaemon;
+      return forDaemon;
     case "Engine away":
       return `Start the Docker Engine on ${name}.`;
     case "unreachable":
@@ -82,15 +82,14 @@ export function returnOrRemovalFix(node: Node): string {
   const state = nodeStateOf(node);
   switch (state.kind) {
     case "ready":
+    case "reconnecting":
+    case "daemon away":
     case "Engine away":
       return fix;
     case "never connected":
       return `If the join has failed, remove the node with ${command("docker", "node", "rm", "--force", node.id)}.`;
-    case "reconnecting":
-    case "daemon away":
-      return state.isHostSilent ? both : fix;
     case "unreachable":
-      return state.isHung ? fix : both;
+      return state.isHung || state.isSuspected ? fix : both;
     case "left":
     case "removed":
       // The command has the ID, because a host that has joined again has two nodes of one name.

@@ -1,6 +1,10 @@
 /** The nodes' addresses and public keys for encrypted tunnels, from the store. Pure. */
 import { isDeepStrictEqual } from "node:util";
-import { nodeStateOf, servesNothing } from "../../../shared/cluster/nodes/node-state.ts";
+import {
+  isDownOrSuspected,
+  nodeStateOf,
+  servesNothing,
+} from "../../../shared/cluster/nodes/node-state.ts";
 import type { Node } from "../../../shared/cluster/objects.ts";
 import type { KeyedNode } from "../../../shared/mesh/tunnel-peers.ts";
 import type { TunnelKeys } from "../../../shared/protocol/assignment.ts";
@@ -42,7 +46,7 @@ function ownersOf(nodes: readonly Node[]): ReadonlyMap<string, Node> {
   for (const node of nodes.toSorted((a, b) => Date.parse(a.createdAt) - Date.parse(b.createdAt))) {
     const address = dataPathAddrOf(node.status);
     const known = owners.get(address);
-    if (known === undefined || known.status.state === "down") owners.set(address, node);
+    if (known === undefined || isDownOrSuspected(known)) owners.set(address, node);
   }
   return owners;
 }

@@ -2,8 +2,10 @@
  * Knows which nodes have the pinned images, and has two nodes write an archive of each. The providers are not stored:
  * each node gets the list of images with its session, and answers with those that it has.
  */
+
 import type { Clock, Timer } from "../../../base/clock.ts";
 import type { Logger } from "../../../base/logger.ts";
+import { isDownOrSuspected } from "../../../shared/cluster/nodes/node-state.ts";
 import type { ImageProblem, PinnedImage } from "../../../shared/cluster/objects.ts";
 import type { HeldImages } from "../../../shared/protocol/gen/weft_pb.ts";
 import type { Store } from "../../store/store.ts";
@@ -98,7 +100,7 @@ export class ImageProviders {
     if (this.#timers.has("list")) return true;
     const nodes = store.view().list("node");
     return nodes.some((node) => {
-      if (node.status.state === "down") return false;
+      if (isDownOrSuspected(node)) return false;
       const session = sessions.get(node.id);
       const inventory = session && this.#inventories.get(session);
       return inventory === undefined || inventory.answered < inventory.question;

@@ -221,7 +221,7 @@ function meshNodeOf(node: Node | undefined, family: 4 | 6 | undefined): MeshNode
   );
   const state = nodeStateOf(node);
   if (state.kind === "left" || !areAddresses || !isOfFamily) return undefined;
-  const isDown = servesNothing(state) || ("isHostSilent" in state && state.isHostSilent);
+  const isDown = servesNothing(state);
   const { addresses = [], publishDefault, interfaces, uplinkMTU } = node.description ?? {};
   return {
     nodeID: node.id,

@@ -2,6 +2,7 @@
 
 import type { TaskID } from "../../../base/ids.ts";
 import { withoutPrefixLength } from "../../../base/net/ip-address.ts";
+import { isDownOrSuspected } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Network, Task } from "../../../shared/cluster/objects.ts";
 import { awaitsNode } from "../../../shared/cluster/tasks/failover.ts";
 import { isInPhase, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
@@ -79,8 +80,7 @@ export function runningEndpoints(snapshot: Snapshot, nodeID: string): readonly P
   );
   const all = [...tasks, ...containers];
   // If the node is down, its tasks are unwanted because of that failure. An answer of the host must not revive it.
-  const isEmptying =
-    node?.status.state !== "down" && containers.length === 0 && !running.some(isWanted);
+  const isEmptying = !isDownOrSuspected(node) && containers.length === 0 && !running.some(isWanted);
   return all.length === 0 || isEmptying ? [...all, ...target(nodeID as TaskID, host)] : all;
 }
 

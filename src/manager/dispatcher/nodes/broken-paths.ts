@@ -40,16 +40,16 @@ export class BrokenPaths {
   }
 
   #silenceOf(node: Node, now: number): Silence | undefined {
-    const state = nodeStateOf(node);
-    if (state.kind !== "unreachable" && !("isHostSilent" in state)) return undefined;
+    const { kind } = nodeStateOf(node);
+    if (kind !== "unreachable" && kind !== "reconnecting" && kind !== "daemon away")
+      return undefined;
     // A new leader continues the stored finding.
     const known = this.#silences.get(node.id) ?? {
       since: now,
       brokenUntil: hasBrokenPath(node) ? now + KEPT_MS : now,
     };
     // A repaired path may answer only some probes at first, so the finding stays until the node has a session.
-    if (state.kind !== "unreachable" && !state.isHostSilent)
-      return hasBrokenPath(node) ? known : undefined;
+    if (kind !== "unreachable") return hasBrokenPath(node) ? known : undefined;
     const isConfirmed = now - known.since >= NOTICE_MS && this.#isAliveInGossip(node.id);
     return isConfirmed ? { ...known, brokenUntil: now + KEPT_MS } : known;
   }

@@ -82,7 +82,7 @@ for (const restarts of [false, true])
     isThere = false;
     for (const cable of cables) cable.cut();
     clock.advance(1_000);
-    await eventually("down", () => states().every((state) => state === "down"));
+    await eventually("suspected", () => states().every((state) => state === "unknown"));
     if (restarts) {
       await cluster.stopManager();
       await cluster.startManager();

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { createMemoryStore } from "../../store/testing/memory-store.ts";
 import { Heartbeats } from "./heartbeat.ts";
 
-test("the period grows from 200 nodes on up to Docker's, and the patience stays", () => {
+test("the period grows from 200 nodes on up to Docker's, and both waits grow by as much", () => {
   const timesOf = (size: number) => {
     const { periodMs, graceMs, patienceMs } = new Heartbeats(createMemoryStore(), "n1", {
       size,
@@ -12,9 +12,9 @@ test("the period grows from 200 nodes on up to Docker's, and the patience stays"
   };
   assert.deepEqual([200, 400, 1_000, 10_000].map(timesOf), [
     [1_000, 2_250, 15_000],
-    [2_000, 3_250, 15_000],
-    [5_000, 6_250, 15_000],
-    [5_000, 6_250, 15_000],
+    [2_000, 3_250, 16_000],
+    [5_000, 6_250, 19_000],
+    [5_000, 6_250, 19_000],
   ]);
 });
 

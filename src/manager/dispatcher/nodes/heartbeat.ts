@@ -1,10 +1,14 @@
 /**
- * The period of heartbeats, and the time without one after which a node is checked. Docker waits for three of the spec's heartbeat
- * periods, 15 s by default. Weft detects a dead node within 3 s, so its nodes send heartbeats more often, in proportion to
- * the user's setting (docs/internals/decisions/0005).
+ * The period of heartbeats, and the time without one after which a node is checked. Clients have to leave a dead node
+ * within 3 s. So nodes send heartbeats more often than in Docker, in proportion to the user's setting
+ * (docs/internals/decisions/0005).
  */
 import { crc32 } from "node:zlib";
-import { millisecondsOf } from "../../../base/text/duration.ts";
+import {
+  DEFAULT_HEARTBEAT_MS,
+  heartbeatMsOf,
+  patienceMsOf,
+} from "../../../shared/cluster/nodes/patience.ts";
 import type { ClusterSpec } from "../../../shared/cluster/objects.ts";
 import { findCluster } from "../../store/queries/finders.ts";
 import type { Store } from "../../store/store.ts";
@@ -14,23 +18,13 @@ export interface HeartbeatTiming {
   readonly periodMs: number;
   /** After this time without a heartbeat the node is checked at once. */
   readonly graceMs: number;
-  /**
-   * The longest wait for a silent daemon. After it, the node's tasks that do not answer are replaced. Docker marks a node
-   * down after the same time.
-   */
+  /** A silent node keeps its tasks for this time. Then it is down, or only its tasks that do not answer are replaced. */
   readonly patienceMs: number;
-  /** A failed node keeps its tasks for this time. It is `patienceMs` if the user has raised the heartbeat period, and else 0. */
-  readonly downAfterMs: number;
 }
 
-const DEFAULT_HEARTBEAT_MS = 5_000;
 const PERIODS_PER_SETTING = 5;
 /** One heartbeat may be lost and the next one late. */
 const GRACE_PERIODS = 2.25;
-const PATIENCE_SETTINGS = 3;
-/** The shortest and the longest period, whatever the user sets. */
-const PERIOD_MS_MIN = 200;
-const PERIOD_MS_MAX = 60_000;
 /**
  * The leading manager's own node is the same process. Its heartbeats only show that its session still works, so the
  * periods are longer by this factor.
@@ -43,17 +37,8 @@ const PERIOD_MS_PER_SESSION = 5;
 
 /** By default 1 s, 2.25 s and 15 s. */
 export function heartbeatTiming(spec: ClusterSpec | undefined): HeartbeatTiming {
-  const asked = millisecondsOf(spec?.dispatcher.heartbeatPeriod ?? 0);
-  const heartbeatMs = asked > 0 ? asked : DEFAULT_HEARTBEAT_MS;
-  const wantedMs = heartbeatMs / PERIODS_PER_SETTING;
-  const periodMs = Math.min(Math.max(wantedMs, PERIOD_MS_MIN), PERIOD_MS_MAX);
-  const patienceMs = periodMs * PERIODS_PER_SETTING * PATIENCE_SETTINGS;
-  return {
-    periodMs,
-    graceMs: periodMs * GRACE_PERIODS,
-    patienceMs,
-    downAfterMs: heartbeatMs > DEFAULT_HEARTBEAT_MS ? patienceMs : 0,
-  };
+  const periodMs = heartbeatMsOf(spec) / PERIODS_PER_SETTING;
+  return { periodMs, graceMs: periodMs * GRACE_PERIODS, patienceMs: patienceMsOf(spec) };
 }
 
 /** The pause before a node's next heartbeat. */
@@ -76,14 +61,15 @@ export class Heartbeats {
     this.#sessions = sessions;
   }
 
-  /** For this node. In a large cluster, `graceMs` grows by as much as `periodMs`. */
+  /** For this node. In a large cluster the last heartbeat is older when a pause begins, so both waits grow with `periodMs`. */
   timing(nodeID?: string): HeartbeatTiming {
     const timing = this.#timingOfSpec(nodeID);
     this.#mostSessions = Math.max(this.#mostSessions, this.#sessions.size);
     const longestMs = Math.min(timing.periodMs * PERIODS_PER_SETTING, DEFAULT_HEARTBEAT_MS);
     const periodMs = Math.min(this.#mostSessions * PERIOD_MS_PER_SESSION, longestMs);
     if (periodMs <= timing.periodMs) return timing;
-    return { ...timing, periodMs, graceMs: timing.graceMs + periodMs - timing.periodMs };
+    const addedMs = periodMs - timing.periodMs;
+    return { periodMs, graceMs: timing.graceMs + addedMs, patienceMs: timing.patienceMs + addedMs };
   }
 
   #timingOfSpec(nodeID: string | undefined): HeartbeatTiming {

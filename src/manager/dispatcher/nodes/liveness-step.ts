@@ -1,17 +1,18 @@
 /**
  * Decides whether one node is alive, as a pure function from state and event to the next state and effects. If no heartbeat
- * arrives within `graceMs`, the manager probes the node's endpoints. If none answers, the node is down. So is a node
- * whose keeper hangs. Otherwise only its daemon is away, and the node keeps its tasks for as long as they answer.
+ * arrives within `graceMs`, the manager probes the node's endpoints. If none answers, the node is unreachable. So is a
+ * node whose keeper hangs. Otherwise only its daemon is away, and the node keeps its tasks for as long as they answer.
  *
  *     alive ── no frame for graceMs, or dead in the gossip and no heartbeat on request ──▶ silent
  *     awaited ── no frame for patienceMs, or dead in the gossip ──▶ silent
  *     silent ── an endpoint answers ──▶ unknown
- *     silent, unknown ── no endpoint answers or the keeper hangs, and downAfterMs is over ──▶ down
- *     down ── its host answers again ──▶ awaited
+ *     silent, unknown ── no endpoint answers, or the keeper hangs ──▶ unreachable
+ *     unreachable ── its host answers again ──▶ awaited
  *     any ── a frame arrives ──▶ alive
  *
  * An `awaited` node has time to connect, because it has just joined, this manager has just begun to lead, or a network
- * partition has ended.
+ * partition has ended. An `unreachable` node loses its clients at once. It may only be paused, so it is stored as down
+ * when it has shown no sign of life for `patienceMs`.
  */
 import { isDeepStrictEqual } from "node:util";
 import { unreachable } from "../../../base/assert.ts";
@@ -19,6 +20,7 @@ import type { TaskID } from "../../../base/ids.ts";
 import { PROBE_TIMEOUT_MS } from "../../../base/net/endpoint-probe.ts";
 import { STATUS_MESSAGES } from "../../../shared/cluster/stored-texts.ts";
 import { SUSPICION_MS_MIN } from "../../../shared/mesh/gossip-limits.ts";
+import { HUNG_MS } from "../../../shared/mesh/suspicion-times.ts";
 import { REJOIN_MS_MAX } from "../delay-plan.ts";
 import type { EndpointEvidence } from "../mesh/endpoint-state.ts";
 import type { HeartbeatTiming } from "./heartbeat.ts";
@@ -49,9 +51,13 @@ export type Absence =
 
 /** Times are milliseconds of `LivenessWorld.now`. Infinite ones are not set. */
 export interface Liveness extends EndpointEvidence {
-  readonly phase: "alive" | "awaited" | "silent" | "unknown" | "down";
+  readonly phase: "alive" | "awaited" | "silent" | "unknown" | "unreachable";
   /** The last frame, or the beginning of this manager's watch. */
   readonly lastFrameAt: number;
+  /** The last answer to a probe. */
+  readonly answeredAt: number;
+  /** Set while an unreachable node is only suspected: its message when it is down. */
+  readonly downMessage: string | undefined;
   /** When the session of a living node ended. Its last frame may be a whole period older. */
   readonly closedAt: number;
   /** When this manager requested a heartbeat that has not come. */
@@ -84,6 +90,8 @@ export interface LivenessWorld {
   readonly hasMesh: () => boolean;
   /** Whether tasks of the node wait for it before they are replaced. */
   readonly isWaitedFor: () => boolean;
+  /** Whether the node has reported that none of its tasks runs on. Its silence then needs no patience. */
+  readonly hasNoTasksLeft: () => boolean;
 }
 
 export type LivenessEvent =
@@ -105,7 +113,7 @@ export type LivenessEffect =
   /** The `EndpointEvidence` has changed. */
   | { readonly kind: "evidence" }
   | { readonly kind: "absence"; readonly absence: Absence }
-  /** The node is down, and answers again. The `lost` endpoints do not, as after a boot. */
+  /** The node is unreachable, and answers again. The `lost` endpoints do not, as after a boot. */
   | { readonly kind: "returned"; readonly lost: ReadonlySet<TaskID> };
 
 export interface LivenessStep {
@@ -114,14 +122,19 @@ export interface LivenessStep {
 }
 
 /** `ready` is an awaited node that the previous leader has stored as ready. */
-export type Beginning = "alive" | "awaited" | "ready" | "down" | "hung";
+export type Beginning = "alive" | "awaited" | "ready" | "unreachable" | "hung";
+
+/** The facts that a watch takes over from the one before, or from the previous leader. */
+export interface Known extends Partial<EndpointEvidence> {
+  readonly isSuspected?: boolean;
+}
 
 const FIRST_PHASE = {
   alive: "alive",
   awaited: "awaited",
   ready: "awaited",
-  down: "down",
-  hung: "down",
+  unreachable: "unreachable",
+  hung: "unreachable",
 } as const;
 
 const NOTHING: ReadonlySet<TaskID> = new Set();
@@ -129,12 +142,14 @@ const NOTHING: ReadonlySet<TaskID> = new Set();
 export function begin(
   beginning: Beginning,
   { now, timing }: Pick<LivenessWorld, "now" | "timing">,
-  { answering = NOTHING, lost = NOTHING, suspicions = new Map() }: Partial<EndpointEvidence> = {},
+  { answering = NOTHING, lost = NOTHING, suspicions = new Map(), isSuspected = false }: Known = {},
 ): Liveness {
   return {
     phase: FIRST_PHASE[beginning],
     isHung: beginning === "hung",
     lastFrameAt: now,
+    answeredAt: -NEVER,
+    downMessage: isSuspected ? FAILURE_WHILE_UNKNOWN : undefined,
     closedAt: -NEVER,
     requestedAt: NEVER,
     deadAt: NEVER,
@@ -187,7 +202,7 @@ export function expectedUntil(
   rejoinMs: number,
 ): number | undefined {
   const { phase, lastFrameAt, closedAt } = state;
-  if (phase === "down" || (phase === "unknown" && isHostAway(state))) return undefined;
+  if (phase === "unreachable") return undefined;
   const rejoinAt = Math.max(lastFrameAt, closedAt) + rejoinMs;
   // An awaited node may be in the longest pause between two attempts, and the next one may call another manager.
   return phase === "alive" ? rejoinAt : Math.max(rejoinAt, lastFrameAt + patienceMs);
@@ -195,7 +210,7 @@ export function expectedUntil(
 
 /** Whether nothing of the node has answered the last probes. */
 export function isHostAway({ phase, lost, answering }: Liveness): boolean {
-  return phase === "down" || (lost.size > 0 && answering.size === 0);
+  return phase === "unreachable" || (lost.size > 0 && answering.size === 0);
 }
 
 /** Whether the node has probes that `peer connected` discards. */
@@ -203,9 +218,29 @@ export function hasDoubtfulProbes({ phase, round, lost, isHung }: Liveness): boo
   return phase === "awaited" && !isHung && (round !== undefined || lost.size > 0);
 }
 
-/** Whether the node is down, and fell silent at about the same time as the other one. */
-export function isDownTogether(node: Liveness, other: Liveness, timing: HeartbeatTiming): boolean {
-  return node.phase === "down" && Math.abs(node.lastFrameAt - other.lastFrameAt) <= timing.graceMs;
+/** Whether the node is unreachable, and fell silent at about the same time as the other one. */
+export function isAwayTogether(node: Liveness, other: Liveness, timing: HeartbeatTiming): boolean {
+  const isAway = node.phase === "unreachable";
+  return isAway && Math.abs(node.lastFrameAt - other.lastFrameAt) <= timing.graceMs;
+}
+
+/**
+ * The length of a silence that ends now, if the node has kept its tasks through it. A daemon that has closed its session
+ * is restarting, which is no silence.
+ */
+export function shortSilenceMs(
+  state: Liveness,
+  now: number,
+  { patienceMs }: HeartbeatTiming,
+): number | undefined {
+  const { phase, lastFrameAt, closedAt, downMessage } = state;
+  if (downMessage !== undefined) return now - silentSince(state);
+  const isPaused = (phase === "silent" || phase === "unknown") && closedAt < lastFrameAt;
+  return isPaused && now - lastFrameAt < patienceMs ? now - lastFrameAt : undefined;
+}
+
+function silentSince({ lastFrameAt, answeredAt }: Liveness): number {
+  return Math.max(lastFrameAt, answeredAt);
 }
 
 export function step(state: Liveness, event: LivenessEvent, world: LivenessWorld): LivenessStep {
@@ -228,8 +263,7 @@ export function step(state: Liveness, event: LivenessEvent, world: LivenessWorld
         ? withEvidence(state, { suspicions: new Map() })
         : only(state);
     case "keeper asked":
-      if (event.isHung === state.isHung) return only(state);
-      return probe({ ...state, isHung: event.isHung }, world.now, state.phase === "alive");
+      return event.isHung === state.isHung ? only(state) : noteKeeper(state, event.isHung, world);
     case "probed":
       if (state.round?.startedAt !== event.startedAt) return only(state);
       if (!state.round.isEarly) return receiveAnswers(state, event.answers, world);
@@ -262,7 +296,8 @@ function tick(state: Liveness, world: LivenessWorld): LivenessStep {
     return world.hasMesh() ? probe(waiting, now) : only(waiting);
   }
   const due = { ...state, probeAt: NEVER };
-  const endsProbing = state.phase === "down" && now >= state.retryUntil && !world.isWaitedFor();
+  const isDown = state.phase === "unreachable" && state.downMessage === undefined;
+  const endsProbing = isDown && now >= state.retryUntil && !world.isWaitedFor();
   return endsProbing ? only(due) : probe(due, now, state.phase === "alive");
 }
 
@@ -284,6 +319,13 @@ function declareDead(known: Liveness, now: number): LivenessStep {
   return { state: { ...state, deadAt: Math.min(state.deadAt, deadAt) }, effects };
 }
 
+/** The kernel of a hung host has answered probes meanwhile. Those answers must not prolong the wait for it. */
+function noteKeeper(known: Liveness, isHung: boolean, world: LivenessWorld): LivenessStep {
+  const hungSince = isHung ? world.now - HUNG_MS - world.timing.graceMs : NEVER;
+  const state = { ...known, isHung, answeredAt: Math.min(known.answeredAt, hungSince) };
+  return probe(state, world.now, known.phase === "alive");
+}
+
 function becomeSilent(known: Liveness, world: LivenessWorld): LivenessStep {
   const state: Liveness = { ...known, phase: "silent", doubtAt: NEVER, probeAt: NEVER };
   const { round } = state;
@@ -302,20 +344,19 @@ function probe(state: Liveness, now: number, isEarly = false): LivenessStep {
   };
 }
 
-function receiveAnswers(
-  known: Liveness,
-  probed: ProbeAnswers,
-  { now, timing }: LivenessWorld,
-): LivenessStep {
+function receiveAnswers(known: Liveness, probed: ProbeAnswers, world: LivenessWorld): LivenessStep {
+  const { now, timing } = world;
   const { phase, lastFrameAt, isHung } = known;
-  const failure = isHung ? "hung" : "unreachable";
-  const answers = evidenceOf(known, probed, failure, now);
-  const done = { ...known, round: undefined };
+  const answers = evidenceOf(known, probed, isHung ? "hung" : "unreachable", now);
+  const isThere = answers.answering.size > 0;
+  const done = { ...known, round: undefined, answeredAt: isThere ? now : known.answeredAt };
   if (phase === "alive" || phase === "awaited") return withEvidence(done, answers);
   const again = { ...done, probeAt: now + Math.min(timing.periodMs, PROBE_PAUSE_MS_MAX) };
-  const isThere = answers.answering.size > 0;
-  if (phase === "down") {
-    return { state: again, effects: isThere ? [{ kind: "returned", lost: answers.lost }] : [] };
+  if (phase === "unreachable") {
+    if (!isThere) return becomeDown(again, world) ?? only(again);
+    // The silence lasts until this answer, so `answeredAt` stays.
+    const state = { ...again, answeredAt: known.answeredAt };
+    return { state, effects: [{ kind: "returned", lost: answers.lost }] };
   }
   const { state, effects } = withEvidence(again, answers);
   const isPatienceOver = now - lastFrameAt >= timing.patienceMs;
@@ -326,22 +367,31 @@ function receiveAnswers(
       effects: [...effects, { kind: "absence", absence }],
     };
   }
-  if (now - lastFrameAt < timing.downAfterMs) {
-    return {
-      state: { ...state, phase: "unknown" },
-      effects: [
-        ...effects,
-        { kind: "absence", absence: { kind: "unknown", message: STATUS_MESSAGES.silentHost } },
-      ],
-    };
-  }
-  // A node without a daemon cannot correct its state if only the probes were lost.
-  const retryUntil = phase === "unknown" ? now + timing.patienceMs : now;
-  const silence = isPatienceOver ? FAILURE_WHILE_UNKNOWN : FAILURE;
-  const message = isHung ? STATUS_MESSAGES.hung : silence;
+  const suspected: Liveness = {
+    ...state,
+    phase: "unreachable",
+    downMessage: isPatienceOver ? FAILURE_WHILE_UNKNOWN : FAILURE,
+    // A node without a daemon cannot correct its state if only the probes were lost.
+    retryUntil: phase === "unknown" ? now + timing.patienceMs : now,
+  };
+  const message = isHung ? STATUS_MESSAGES.hung : STATUS_MESSAGES.silentHost;
+  const next = becomeDown(suspected, world) ?? {
+    state: suspected,
+    effects: [{ kind: "absence", absence: { kind: "unknown", message } }],
+  };
+  return { state: next.state, effects: [...effects, ...next.effects] };
+}
+
+/** Ends the suspicion of an unreachable node. Undefined while it lasts, and for a node that is already down. */
+function becomeDown(state: Liveness, world: LivenessWorld): LivenessStep | undefined {
+  const { downMessage, isHung } = state;
+  if (downMessage === undefined) return undefined;
+  const isPatienceOver = world.now - silentSince(state) >= world.timing.patienceMs;
+  if (!isPatienceOver && !world.hasNoTasksLeft()) return undefined;
+  const message = isHung ? STATUS_MESSAGES.hung : downMessage;
   return {
-    state: { ...state, phase: "down", retryUntil },
-    effects: [...effects, { kind: "absence", absence: { kind: "down", message } }],
+    state: { ...state, downMessage: undefined },
+    effects: [{ kind: "absence", absence: { kind: "down", message } }],
   };
 }
 

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { TaskID } from "../../../base/ids.ts";
 import { FakeClock } from "../../../base/testing/fake-clock.ts";
+import { STATUS_MESSAGES } from "../../../shared/cluster/stored-texts.ts";
 import { makeClusterSpec } from "../../../shared/cluster/testing/factories.ts";
 import { createMemoryStore } from "../../store/testing/memory-store.ts";
 import { Heartbeats, heartbeatTiming, nextHeartbeatMs } from "./heartbeat.ts";
@@ -28,6 +29,7 @@ function setUp(init: Partial<Pick<NodeLivenessComponents, "timing">> = {}) {
     answers: false,
     hasMesh: true,
     isWaitedFor: false,
+    hasNoTasksLeft: false,
     gone: [] as string[],
     /** Of the last absence. */
     lostTasks: undefined as readonly string[] | undefined,
@@ -49,8 +51,10 @@ function setUp(init: Partial<Pick<NodeLivenessComponents, "timing">> = {}) {
     hostAddress: (nodeID) => `host of ${nodeID}`,
     hasMesh: () => world.hasMesh,
     isWaitedFor: () => world.isWaitedFor,
+    hasNoTasksLeft: () => world.hasNoTasksLeft,
+    onShortSilence: () => {},
     onAbsence: (_nodeID, absence) => {
-      absences.push(absence.kind);
+      absences.push(absence.message === STATUS_MESSAGES.silentHost ? "suspected" : absence.kind);
       world.lostTasks = absence.kind === "unknown" ? absence.lostTasks : undefined;
     },
     onEvidence: () => (world.evidence += 1),
@@ -70,13 +74,12 @@ function setUp(init: Partial<Pick<NodeLivenessComponents, "timing">> = {}) {
 }
 
 test("by default a node sends a heartbeat each second and is probed after 2.25 s; the user's setting scales both", () => {
-  assert.deepEqual(TIMING, { periodMs: 1_000, graceMs: 2_250, patienceMs: 15_000, downAfterMs: 0 });
+  assert.deepEqual(TIMING, { periodMs: 1_000, graceMs: 2_250, patienceMs: 15_000 });
   const slow = makeClusterSpec({ dispatcher: { heartbeatPeriod: 20_000_000_000 } });
   assert.deepEqual(heartbeatTiming(slow), {
     periodMs: 4_000,
     graceMs: 9_000,
     patienceMs: 60_000,
-    downAfterMs: 60_000,
   });
   const pauses = Array.from({ length: 100 }, (_, index) => nextHeartbeatMs(TIMING, `n${index}`));
   assert.ok(pauses.every((pause) => pause > 749 && pause <= 1_000));
@@ -95,10 +98,10 @@ test("the leading manager's own node sends a tenth of the heartbeats, and stays 
     assert.equal(liveness.isLate("n1"), false, "it gets updates");
     liveness.onFrame("n1");
   }
-  assert.deepEqual(absences, ["down"], "n2 alone was silent for too long");
+  assert.deepEqual(absences, ["suspected", "down"], "n2 alone was silent for too long");
 });
 
-test("a node with heartbeats stays alive, and one without heartbeats and endpoints is down after the grace period", async () => {
+test("a node with heartbeats stays alive, and one without heartbeats and endpoints is suspected after the grace period", async () => {
   const { liveness, absences, pass } = setUp();
   liveness.connected("n1");
   for (let period = 0; period < 20; period++) {
@@ -110,17 +113,21 @@ test("a node with heartbeats stays alive, and one without heartbeats and endpoin
   assert.deepEqual(absences, []);
   assert.equal(liveness.isLate("n1"), true);
   await pass(100);
-  assert.deepEqual(absences, ["down"]);
+  assert.deepEqual(absences, ["suspected"]);
   assert.equal(liveness.onFrame("n1"), true, "back again");
 });
 
-test("a dead host is down at the grace though it ran tasks", async () => {
+test("a dead host is suspected after the grace period, and down after 15 s", async () => {
   const { liveness, absences, world, pass } = setUp();
   world.endpoints = [T1, T2];
   liveness.connected("n1");
   await pass(2_400);
-  assert.deepEqual(absences, ["down"]);
+  assert.deepEqual(absences, ["suspected"]);
   assert.deepEqual(liveness.evidence().answering, new Set());
+  await pass(12_550);
+  assert.deepEqual(absences, ["suspected"]);
+  await pass(1_100);
+  assert.deepEqual(absences, ["suspected", "down"]);
 });
 
 test("a live host without its daemon is not down for as long as a task answers", async () => {
@@ -146,7 +153,7 @@ test("a live host without its daemon is not down for as long as a task answers",
   assert.deepEqual(liveness.evidence().answering, new Set([T1]));
   world.answering = new Set();
   await pass(1_100);
-  assert.equal(absences.at(-1), "down");
+  assert.equal(absences.at(-1), "suspected");
   assert.deepEqual(liveness.evidence().answering, new Set());
 });
 
@@ -162,7 +169,8 @@ for (const [cutMs, isWaitedFor, state] of [
     await pass(3_000);
     world.answering = new Set();
     await pass(cutMs);
-    assert.deepEqual(absences.splice(0), ["unknown", "down"]);
+    const down = cutMs > TIMING.patienceMs ? ["down"] : [];
+    assert.deepEqual(absences.splice(0), ["unknown", "suspected", ...down]);
     world.answering = new Set([T1]);
     await pass(30_000);
     assert.deepEqual([...new Set(absences)], state === "down" ? [] : [state]);
@@ -176,7 +184,7 @@ test("tasks that ended with their host get no clients when the host answers agai
   await pass(3_000);
   world.answering.add("host");
   await pass(TIMING.periodMs);
-  assert.deepEqual(absences, ["down", "unknown"]);
+  assert.deepEqual(absences, ["suspected", "unknown"]);
   assert.deepEqual(liveness.evidence().lost, new Set([T1]));
 
   world.answering.add(T1);
@@ -196,17 +204,17 @@ test("after an election a node stays ready for 5 s, and a host that answers is n
   assert.deepEqual([new Set(absences), world.lostTasks], [new Set(["unknown"]), []]);
 });
 
-test("after an election a node that the gossip reports as dead is down after 2 s", async () => {
+test("after an election a node that the gossip reports as dead is suspected after 2 s", async () => {
   const { liveness, absences, pass } = setUp();
   liveness.remember("n1", "ready");
   liveness.declaredDead("n1");
   await pass(2_050);
-  assert.deepEqual(absences, ["down"]);
+  assert.deepEqual(absences, ["suspected"]);
   await pass(5_000);
-  assert.deepEqual(absences, ["down"]);
+  assert.deepEqual(absences, ["suspected"]);
 });
 
-test("a host that dies while its daemon is away is down with its last endpoint", async () => {
+test("a host that dies while its daemon is away is suspected with its last endpoint", async () => {
   const { liveness, absences, world, pass } = setUp();
   world.endpoints = [T1];
   world.answering = new Set([T1]);
@@ -215,15 +223,15 @@ test("a host that dies while its daemon is away is down with its last endpoint",
   assert.deepEqual(absences, ["unknown"]);
   world.answering = new Set();
   await pass(1_100);
-  assert.equal(absences.at(-1), "down");
+  assert.equal(absences.at(-1), "suspected");
 });
 
-test("after a cut several nodes may return, so the others are probed before they are declared down", async () => {
+test("after a cut several nodes may return, so the others are probed before the first one gets a mesh", async () => {
   const { liveness, absences, world, pass } = setUp();
   world.endpoints = [T1];
   for (const id of ["n1", "n2", "n3"]) liveness.connected(id);
   await pass(2_400);
-  assert.deepEqual(absences.splice(0), ["down", "down", "down"]);
+  assert.deepEqual(absences.splice(0), ["suspected", "suspected", "suspected"]);
   const first = liveness.findReturned("n1");
   await pass(500);
   world.answering = new Set(["host of n2"]);
@@ -238,12 +246,16 @@ test("after a cut several nodes may return, so the others are probed before they
   assert.equal(await liveness.findReturned("n1"), false);
   world.answering = new Set();
   await pass(2_400);
-  assert.deepEqual(absences.splice(0), ["down", "down"], "n2 has longer to find the way back");
+  assert.deepEqual(
+    absences.splice(0),
+    ["suspected", "suspected"],
+    "n2 has longer to find the way back",
+  );
   await pass(13_000);
-  assert.deepEqual(absences, ["down"]);
+  assert.deepEqual(absences, ["down", "down", "down"]);
 });
 
-test("nodes that died at the same time are declared down again, and earlier dead ones are not probed", async () => {
+test("nodes that died at the same time are suspected again, and earlier dead ones are not probed", async () => {
   const { liveness, absences, world, pass } = setUp();
   liveness.connected("n1");
   await pass(5_000);
@@ -252,7 +264,7 @@ test("nodes that died at the same time are declared down again, and earlier dead
   const back = liveness.findReturned("n2");
   await pass(2_100);
   assert.equal(await back, true);
-  assert.deepEqual(absences, ["down", "down", "down", "unknown"]);
+  assert.deepEqual(absences, ["suspected", "suspected", "suspected", "unknown"]);
   assert.ok(!world.probed.includes("host of n1"));
 });
 
@@ -332,7 +344,7 @@ test("endpoints that do not answer get no traffic while a restarted manager wait
   liveness.forget("n2");
   assert.deepEqual(absences, [], "it has its time all the same");
   await pass(8_000);
-  assert.deepEqual(absences, ["down"]);
+  assert.deepEqual(absences, ["suspected"], "an endpoint has answered less than 15 s ago");
 });
 
 test("and probes from before another node returned do not count", async () => {
@@ -367,7 +379,7 @@ test("a manager that was stalled itself does not blame its nodes", async () => {
   assert.deepEqual(absences, []);
 });
 
-test("a node that the gossip reports as dead is down at once if its heartbeat is late, whatever its period", async () => {
+test("a node that the gossip reports as dead is suspected at once if its heartbeat is late, whatever its period", async () => {
   const { liveness, absences, world, pass } = setUp();
   liveness.connected("n1");
   liveness.suspected("n1");
@@ -376,7 +388,7 @@ test("a node that the gossip reports as dead is down at once if its heartbeat is
   assert.deepEqual(absences, [], "a suspicion alone is no absence");
   liveness.declaredDead("n1");
   await pass(50);
-  assert.deepEqual(absences, ["down"]);
+  assert.deepEqual(absences, ["suspected"]);
   assert.equal(world.requested, 1);
 });
 
@@ -387,7 +399,7 @@ test("a node that gossip declares dead without suspecting it first has half a se
   await pass(450);
   assert.deepEqual(absences, []);
   await pass(100);
-  assert.deepEqual(absences, ["down"]);
+  assert.deepEqual(absences, ["suspected"]);
 });
 
 test("endpoints of a suspected node without a heartbeat are probed before gossip declares it dead", async () => {
@@ -403,7 +415,7 @@ test("endpoints of a suspected node without a heartbeat are probed before gossip
   assert.deepEqual(liveness.evidence().lost, new Set(), "a suspicion hides no endpoint");
   liveness.declaredDead("n1");
   await pass(50);
-  assert.deepEqual(absences, ["down"]);
+  assert.deepEqual(absences, ["suspected"]);
   assert.deepEqual(world.probed, [T1], "the answer was there already");
 });
 
@@ -426,7 +438,7 @@ test("a suspected node that sends a heartbeat is not probed, and old answers do 
   liveness.declaredDead("n1");
   await pass(600);
   assert.deepEqual(world.probed, [T1, T1]);
-  assert.deepEqual(absences, ["down"]);
+  assert.deepEqual(absences, ["suspected"]);
 });
 
 test("a node with heartbeats is alive, whatever the gossip reports; then the usual timeout applies", async () => {
@@ -439,12 +451,12 @@ test("a node with heartbeats is alive, whatever the gossip reports; then the usu
   await pass(2_200);
   assert.deepEqual(absences, []);
   await pass(1_200);
-  assert.deepEqual(absences, ["down"]);
+  assert.deepEqual(absences, ["suspected"]);
   liveness.declaredDead("n1");
   liveness.suspected("unknown");
   liveness.declaredDead("unknown");
   await pass(3_000);
-  assert.deepEqual(absences, ["down"]);
+  assert.deepEqual(absences, ["suspected"]);
 });
 
 test("a node that lacks only its daemon is unknown when gossip declares it dead", async () => {
@@ -472,7 +484,7 @@ test("a host is probed once for all its tasks that no other node reaches, and th
   assert.deepEqual(liveness.evidence().answering, new Set([T1, T2]));
   world.answering = new Set();
   await pass(1_500);
-  assert.equal(absences.at(-1), "down");
+  assert.equal(absences.at(-1), "suspected");
   assert.deepEqual(liveness.evidence().lost, new Set([T1, T2]));
 });
 
@@ -486,5 +498,23 @@ test("a host does not answer for tasks that its locked daemon announces as gone"
   assert.deepEqual([absences.at(-1), world.lostTasks], ["unknown", [T2]]);
   world.gone = [T1, T2];
   await pass(5_000);
-  assert.equal(absences.at(-1), "down");
+  assert.equal(absences.at(-1), "suspected");
+});
+
+test("a silent node that has no tasks left is down at once", async () => {
+  const { liveness, absences, world, pass } = setUp();
+  world.hasNoTasksLeft = true;
+  liveness.connected("n1");
+  await pass(2_400);
+  assert.deepEqual(absences, ["down"]);
+});
+
+test("a new leader gives a suspected node 15 s, and leaves a down node down", async () => {
+  const { liveness, absences, pass } = setUp();
+  liveness.remember("n1", "unreachable", { isSuspected: true });
+  liveness.remember("n2", "unreachable");
+  await pass(14_900);
+  assert.deepEqual(absences, []);
+  await pass(30_000);
+  assert.deepEqual(absences, ["down"]);
 });

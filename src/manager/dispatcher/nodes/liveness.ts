@@ -13,13 +13,15 @@ import {
   begin,
   expectedUntil,
   hasDoubtfulProbes,
-  isDownTogether,
+  isAwayTogether,
   isHostAway,
   isLate,
+  type Known,
   type Liveness,
   type LivenessEffect,
   type LivenessEvent,
   nextDeadline,
+  shortSilenceMs,
   step,
   UNKNOWN,
 } from "./liveness-step.ts";
@@ -35,6 +37,10 @@ export interface NodeLivenessComponents extends ReturningHostsComponents {
   readonly hasMesh: () => boolean;
   /** Whether tasks of the node wait for it before they are replaced. */
   readonly isWaitedFor: (nodeID: string) => boolean;
+  /** Whether the node has reported that none of its tasks runs on. */
+  readonly hasNoTasksLeft: (nodeID: string) => boolean;
+  /** The node answers again, before it was down. */
+  readonly onShortSilence: (nodeID: string, ms: number) => void;
   readonly onAbsence: (nodeID: string, absence: Absence) => void;
   /** The node's endpoints have answered differently than before. */
   readonly onEvidence: (nodeID: string) => void;
@@ -114,29 +120,30 @@ export class NodeLiveness {
     this.#feed(this.#nodes.get(nodeID), { kind: "closed" });
   }
 
-  /** A member that has had no session with this leader. Several that are down may have been cut off together: see `findReturned`. */
+  /** A member that has had no session with this leader. Several unreachable ones may have been cut off together: see `findReturned`. */
   remember(
     nodeID: string,
     stored: Exclude<Beginning, "alive">,
-    downMs = Number.POSITIVE_INFINITY,
+    { awayMs = Number.POSITIVE_INFINITY, isSuspected = false } = {},
   ): void {
     if (this.#nodes.has(nodeID)) return;
     const condition = stored === "hung" ? stored : "unreachable";
     // The previous leader's suspicions continue, so a paused node keeps its connections through an election.
-    const suspects = downMs < lostAfterMs(condition) ? this.#components.endpoints(nodeID) : [];
+    const suspects = awayMs < lostAfterMs(condition) ? this.#components.endpoints(nodeID) : [];
     const taskIDs = suspects.map(({ taskID }) => taskID);
     this.#watch(nodeID, stored, {
-      suspicions: withSuspected(new Map(), taskIDs, condition, this.#now() - downMs),
+      suspicions: withSuspected(new Map(), taskIDs, condition, this.#now() - awayMs),
+      isSuspected,
     });
   }
 
   /**
-   * A node returns. If it was down, this manager may have been cut off, and other nodes may be back as well. They are
+   * A node returns. If it was unreachable, this manager may have been cut off, and other nodes may be back as well. They are
    * probed before any node gets the mesh without them. Resolves afterwards, with false if there were none.
    */
   async findReturned(nodeID: string): Promise<boolean> {
     const node = this.#nodes.get(nodeID);
-    const isBack = node?.state.phase === "down";
+    const isBack = node?.state.phase === "unreachable";
     if (isBack) this.#probePeers(node);
     const { search } = this.#returning;
     if (search === undefined) return false;
@@ -154,7 +161,7 @@ export class NodeLiveness {
   }
 
   /**
-   * The time until which each member that is not down may return, in monotonic milliseconds: `rejoinMs` for most of them,
+   * The time until which each member that is not unreachable may return, in monotonic milliseconds: `rejoinMs` for most of them,
    * longer while a host answers.
    */
   expectedUntil(rejoinMs: number): ReadonlyMap<string, number> {
@@ -190,18 +197,21 @@ export class NodeLiveness {
   #returned(nodeID: string): Partial<EndpointEvidence> {
     const state = this.#nodes.get(nodeID)?.state;
     if (state === undefined) return {};
-    // This manager has no probes of a node that was down before it began to lead.
-    const all = state.phase === "down" ? this.#components.endpoints(nodeID) : [];
+    // This manager has no probes of a node that was unreachable before it began to lead.
+    const all = state.phase === "unreachable" ? this.#components.endpoints(nodeID) : [];
     const taskIDs = [...state.lost, ...all.map(({ taskID }) => taskID)];
     return { suspicions: withSuspected(state.suspicions, taskIDs, "returning", this.#now()) };
   }
 
   /** Endpoints that have answered count until the store has the node as ready. Otherwise their clients would be cut off. */
-  #watch(nodeID: string, beginning: Beginning, evidence?: Partial<EndpointEvidence>): void {
-    const { answering, suspicions } = this.#nodes.get(nodeID)?.state ?? {};
+  #watch(nodeID: string, beginning: Beginning, known?: Known): void {
+    const before = this.#nodes.get(nodeID)?.state;
+    const { answering, suspicions } = before ?? {};
     this.forget(nodeID);
     const world = { now: this.#now(), timing: this.#components.timing() };
-    const state = begin(beginning, world, { ...defined({ answering, suspicions }), ...evidence });
+    const silenceMs = before && shortSilenceMs(before, world.now, world.timing);
+    if (silenceMs !== undefined) this.#components.onShortSilence(nodeID, silenceMs);
+    const state = begin(beginning, world, { ...defined({ answering, suspicions }), ...known });
     const node: Watched = { nodeID, state, timer: undefined };
     this.#nodes.set(nodeID, node);
     this.#arm(node);
@@ -217,12 +227,13 @@ export class NodeLiveness {
 
   #feed(node: Watched | undefined, event: LivenessEvent): void {
     if (node === undefined || !this.#isWatched(node)) return;
-    const { hasMesh, isWaitedFor } = this.#components;
+    const { hasMesh, isWaitedFor, hasNoTasksLeft } = this.#components;
     const { state, effects } = step(node.state, event, {
       now: this.#now(),
       timing: this.#timingOf(node),
       hasMesh,
       isWaitedFor: () => isWaitedFor(node.nodeID),
+      hasNoTasksLeft: () => hasNoTasksLeft(node.nodeID),
     });
     node.state = state;
     this.#arm(node);
@@ -269,11 +280,11 @@ export class NodeLiveness {
     if (address !== undefined) node.keeper.ask(address);
   }
 
-  /** Probes the hosts that went down together with this one. */
+  /** Probes the hosts that fell silent together with this one. */
   #probePeers(node: Watched): void {
     const timing = this.#components.timing();
     const peers = [...this.#nodes.values()].filter(
-      (peer) => peer !== node && isDownTogether(peer.state, node.state, timing),
+      (peer) => peer !== node && isAwayTogether(peer.state, node.state, timing),
     );
     this.#returning.start(
       peers.map((peer) => ({
@@ -284,7 +295,7 @@ export class NodeLiveness {
     );
   }
 
-  /** Marks a node that was down as unknown. It has time to reconnect, and all but the `lost` tasks get traffic again. */
+  /** Marks a node that was unreachable as unknown. It has time to reconnect, and all but the `lost` tasks get traffic again. */
   #markUnknown(nodeID: string, evidence?: Partial<EndpointEvidence>): void {
     this.#watch(nodeID, "awaited", evidence);
     const { onAbsence, onEvidence } = this.#components;

@@ -48,40 +48,6 @@ test("what nodes report is on the node that is to blame, in the log once, and go
   await diagnosis.stop();
 });
 
-test("a node flaps for a minute after its second failure, unless most nodes do", async () => {
-  const { diagnosis, problemsOf, clock, store } = await setUp();
-  const flapping = async () => {
-    await problemsOf("id1");
-    return store
-      .view()
-      .list("node")
-      .flatMap(({ id, isFlapping }) => (isFlapping ? id : []));
-  };
-  const fail = async (...ids: string[]) => {
-    for (const state of ["down", "ready"] as const) {
-      await store.update((tx) => {
-        for (const node of ids.flatMap((id) => tx.get("node", id) ?? []))
-          tx.put("node", { ...node, status: { ...node.status, state } });
-      });
-      diagnosis.markDirty();
-      await flapping();
-    }
-    return await flapping();
-  };
-  assert.deepEqual(await fail("id3"), []);
-  clock.advance(60_000);
-  assert.deepEqual(await fail("id3"), []);
-  clock.advance(59_000);
-  assert.deepEqual(await fail("id3"), ["id3"]);
-  clock.advance(59_000);
-  assert.deepEqual(await flapping(), ["id3"]);
-  clock.advance(1_000);
-  assert.deepEqual(await flapping(), []);
-  await fail("id2", "id3");
-  assert.deepEqual(await fail("id2", "id3"), []);
-  await diagnosis.stop();
-});
-
 test("a clock that is wrong in two heartbeats in a row is named", async () => {
   const { diagnosis, problemsOf, clock } = await setUp();
   diagnosis.noteClock("id2", clock.now() + 95_000);

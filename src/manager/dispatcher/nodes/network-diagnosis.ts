@@ -1,19 +1,17 @@
 /**
  * Collects the nodes' reports about the network between them and stores each node's problems, which `docker node inspect`
- * shows. The log has the begin and the end of each problem. It also marks the nodes that flap.
+ * shows. The log has the begin and the end of each problem.
  */
 import type { Clock, Timer } from "../../../base/clock.ts";
-import { present } from "../../../base/data/defined.ts";
 import { Reconciler, type Startable } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
 import { withNetworkProblems } from "../../../shared/cluster/nodes/network-problems.ts";
-import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
+import { isDownOrSuspected, nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { PeerProblem } from "../../../shared/protocol/assignment.ts";
 import { findCluster } from "../../store/queries/finders.ts";
 import type { Store } from "../../store/store.ts";
 import { missingKeys } from "../encryption/missing-keys.ts";
 import { BrokenPaths } from "./broken-paths.ts";
-import { Flaps } from "./flaps.ts";
 import { type NetworkFacts, networkMessages, SKEW_MS_MAX } from "./network-messages.ts";
 
 /** Two hosts with one certificate take the session from each other. So many changes are no move of a single host. */
@@ -54,17 +52,15 @@ export class NetworkDiagnosis implements Startable {
   readonly #reports = new Map<string, readonly PeerProblem[]>();
   readonly #skews = new Map<string, Skew>();
   readonly #sessions = new Map<string, readonly SessionStart[]>();
-  readonly #flaps = new Flaps();
   readonly #paths: BrokenPaths;
   #pathTimer: Timer | undefined;
   #timer: Timer | undefined;
-  #flapTimer: Timer | undefined;
 
   constructor(components: NetworkDiagnosisComponents) {
     this.#components = components;
     this.#paths = new BrokenPaths(components.isAliveInGossip ?? (() => false));
     this.#loop = new Reconciler({
-      pass: () => this.#pass(),
+      pass: () => this.#storeProblems(),
       onError: (error) => components.log.error("nodes' network problems not stored", { error }),
     });
   }
@@ -77,7 +73,6 @@ export class NetworkDiagnosis implements Startable {
   async stop(): Promise<void> {
     this.#timer?.cancel();
     await this.#loop.stop();
-    this.#flapTimer?.cancel();
     this.#pathTimer?.cancel();
   }
 
@@ -124,35 +119,6 @@ export class NetworkDiagnosis implements Startable {
     this.#sessions.delete(nodeID);
   }
 
-  async #pass(): Promise<void> {
-    await this.#storeFlaps();
-    await this.#storeProblems();
-  }
-
-  async #storeFlaps(): Promise<void> {
-    const { store, clock, log } = this.#components;
-    const nodes = store.view().list("node");
-    const down = nodes
-      .filter((node) => nodeStateOf(node).kind === "unreachable")
-      .map(({ id }) => id);
-    const now = clock.monotonic();
-    const flapping = this.#flaps.update(new Set(down), nodes.length, now);
-    const leftMs = this.#flaps.nextChangeAt - now;
-    this.#flapTimer?.cancel();
-    if (Number.isFinite(leftMs))
-      this.#flapTimer = clock.timer("flaps", leftMs, () => this.markDirty());
-    const changed = nodes.filter(({ id, isFlapping = false }) => isFlapping !== flapping.has(id));
-    if (changed.length === 0) return;
-    await store.update((tx) => {
-      for (const node of changed.flatMap(({ id }) => tx.get("node", id) ?? [])) {
-        const { isFlapping: _, ...rest } = node;
-        tx.put("node", { ...rest, ...present({ isFlapping: flapping.has(node.id) }) });
-      }
-    });
-    for (const { id: nodeID } of changed.filter(({ id }) => flapping.has(id)))
-      log.warn("a node flaps, so its tasks give way to their replacements", { nodeID });
-  }
-
   async #storeProblems(): Promise<void> {
     const { store, log } = this.#components;
     const messages = networkMessages(this.#facts());
@@ -187,13 +153,13 @@ export class NetworkDiagnosis implements Startable {
     const broken = this.#brokenPaths();
     const nodes = view.list("node").flatMap((member) => {
       const { id, status, description } = member;
-      const { state, addr, dataPathAddr } = status;
+      const { addr, dataPathAddr } = status;
       if (addr === "") return [];
       const node = {
         nodeID: id as string,
         hostname: description?.hostname ?? id,
         addr,
-        isDown: state === "down" || nodeStateOf(member).kind === "never connected",
+        isDown: isDownOrSuspected(member) || nodeStateOf(member).kind === "never connected",
         cutOffFrom: broken.has(id) ? this.#components.nodeID : undefined,
         ownAddresses: description?.addresses ?? [],
       };

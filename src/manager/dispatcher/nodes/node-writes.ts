@@ -1,11 +1,13 @@
 /** Writes a node's state, addresses and description to the store. */
 import { defined, present } from "../../../base/data/defined.ts";
 import { elsewhere, hostOf } from "../../../base/net/host-port.ts";
+import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type {
   DockerNodeState,
   Node,
   NodeDescription,
   NodeStatus,
+  Silence,
 } from "../../../shared/cluster/objects.ts";
 import type { VolumeWriter } from "../../../shared/cluster/volumes/volume-writers.ts";
 import { takeReport } from "../../local-volumes/copy-reports.ts";
@@ -19,11 +21,25 @@ export async function setNodeState(store: Store, nodeID: string, absence: Absenc
   await store.update((tx) => {
     const node = tx.get("node", nodeID);
     if (node === undefined) return;
+    const absent = statusOf(node, absence.kind, absence.message);
     // The previous leader's list holds until this one has its own.
     const lostTasks =
-      absence.kind === "unknown" ? (absence.lostTasks ?? node.status.lostTasks) : undefined;
-    const status = { ...statusOf(node, absence.kind, absence.message), ...defined({ lostTasks }) };
+      absence.kind === "unknown" && nodeStateOf({ ...node, status: absent }).kind !== "unreachable"
+        ? (absence.lostTasks ?? node.status.lostTasks)
+        : undefined;
+    const status = { ...absent, ...defined({ lostTasks }) };
     tx.put("node", { ...node, status });
+  });
+}
+
+/** A node keeps only its latest silences, so that a bad link does not let it grow. */
+const SILENCES_MAX = 5;
+
+export async function addSilence(store: Store, nodeID: string, silence: Silence): Promise<void> {
+  await store.update((tx) => {
+    const node = tx.get("node", nodeID);
+    if (node === undefined) return;
+    tx.put("node", { ...node, silences: [...(node.silences ?? []), silence].slice(-SILENCES_MAX) });
   });
 }
 

@@ -555,38 +555,23 @@ test("labels for Weft apply to running tasks at once, and replace none", async (
   assert.deepEqual(after?.serviceAnnotations.labels, { "weft.drain.timeout": "2m" });
 });
 
-const NFS = {
-  type: "volume",
-  target: "/data",
-  volumeOptions: { driverConfig: { name: "local", options: { o: "addr=10.0.0.9" } } },
-} as const;
-
-for (const [what, isFlapping, mounts, stays] of [
-  ["a node that has failed once keeps its task", false, [], true],
-  ["a flapping node's task serves until its replacement runs", true, [], false],
-  ["a flapping node keeps a task with data", true, [NFS], true],
-] as const) {
-  test(`if it returns before the replacement runs, ${what}`, async () => {
-    const { cluster, home } = await oneTask({ containerSpec: { image: "v1", mounts } });
-    await using _ = cluster;
-    cluster.fates.set("v1", "ready");
-    cluster.turnsMax = 200;
-    await cluster.changeNode(home, { state: "down" });
-    await cluster.advance(HANDOVER_MS_MAX);
-    await cluster.store.update((tx) => {
-      const node = tx.get("node", home);
-      if (node !== undefined && isFlapping) tx.put("node", { ...node, isFlapping });
-    });
-    await cluster.changeNode(home, { state: "ready" });
-    const fewest = watchFewest(cluster);
-    await cluster.advance(20_000);
-    cluster.fates.delete("v1");
-    cluster.turnsMax = undefined;
-    await cluster.settle();
-    const nodes = cluster.running("s").map(({ nodeID }) => nodeID === home);
-    assert.deepEqual([nodes, fewest()], [[stays], 1]);
-  });
-}
+test("a node that returns before the replacement runs keeps its task", async () => {
+  const { cluster, home } = await oneTask({ containerSpec: { image: "v1" } });
+  await using _ = cluster;
+  cluster.fates.set("v1", "ready");
+  cluster.turnsMax = 200;
+  await cluster.changeNode(home, { state: "down" });
+  await cluster.advance(HANDOVER_MS_MAX);
+  await cluster.changeNode(home, { state: "ready" });
+  const fewest = watchFewest(cluster);
+  await cluster.advance(20_000);
+  cluster.fates.delete("v1");
+  cluster.turnsMax = undefined;
+  await cluster.settle();
+  const [task, ...others] = cluster.running("s");
+  assert.deepEqual([task?.nodeID, task?.orchestration?.absence], [home, undefined]);
+  assert.deepEqual([others, fewest()], [[], 1]);
+});
 
 for (const order of ["stop-first", "start-first"] as const) {
   for (const [how, change] of [

@@ -1,5 +1,6 @@
 /** Records each task's home and its wait for an absent node, and decides what happens when that node returns. */
-import { presenceIn } from "../../../shared/cluster/nodes/node-state.ts";
+import { defined } from "../../../base/data/defined.ts";
+import { presenceIn, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Orchestration, Task } from "../../../shared/cluster/objects.ts";
 import { isOneShot } from "../../../shared/cluster/services/one-shot.ts";
 import {
@@ -8,9 +9,11 @@ import {
   isJobOutcomeUnknown,
   makesHome,
   mayReclaimSlot,
+  outlastsSuspicion,
 } from "../../../shared/cluster/tasks/failover.ts";
 import {
   isHealthy,
+  isInPhase,
   isPrepared,
   isWanted,
   phaseOf,
@@ -21,7 +24,7 @@ import type { PlacementRules, ServiceContext } from "../service-context.ts";
 import { moved } from "../slots/new-tasks.ts";
 import { afterEnding } from "../slots/slot-state.ts";
 import { changedTasks, isStored, type Slot, slotsOf } from "../slots/slots.ts";
-
+import { absenceText } from "./absence-text.ts";
 import { atHomeOf, nodeOf, noted, RETURNED_MS_MAX } from "./failover.ts";
 
 /** Gives up tasks whose wait is over, and stops the replacements of tasks that have returned with their data. */
@@ -102,18 +105,27 @@ function noteHome(context: ServiceContext, task: Task): Task {
   return hasHome ? noted(task, { isAtHome: true }) : task;
 }
 
-function noteWait({ nodes, deadlines }: ServiceContext, task: Task): Task {
+function noteWait({ snapshot, nodes, deadlines }: ServiceContext, task: Task): Task {
   const { slot, nodeID, desiredState, orchestration } = task;
   if (slot === undefined || nodeID === undefined || phaseOf(task) === "history") return task;
-  if (presenceIn(nodes, task) !== "absent") return withoutNote(task, "isGivenUp");
+  const node = nodes.get(nodeID);
+  if (node === undefined || presenceOf(task, node) !== "absent") {
+    const back = withoutNote(task, "isGivenUp");
+    return isWanted(task) ? withoutNote(back, "absence") : back;
+  }
   if (orchestration?.isGivenUp === true) return task;
-  const hasNoData = desiredState === "ready" && orchestration?.isAtHome !== true;
+  // A task without an order to run has not started, so another one doubles nothing.
+  const isUnused = desiredState === "ready" && orchestration?.isAtHome !== true;
   const isWaitOver =
-    hasNoData ||
-    !awaitsNode(task, nodes.get(nodeID)) ||
-    (!isJobOutcomeUnknown(task, nodes.get(nodeID)) &&
-      deadlines.hasLasted(nodeID, failoverMsOf(task, nodes.get(nodeID))));
-  return isWaitOver ? noted(task, { isGivenUp: true }) : task;
+    isUnused ||
+    !awaitsNode(task, node) ||
+    (!isJobOutcomeUnknown(task, node) &&
+      !outlastsSuspicion(task, node) &&
+      deadlines.hasLasted(nodeID, failoverMsOf(task, node)));
+  if (!isWaitOver) return task;
+  const mayRun = desiredState === "running" && isInPhase(task, "starting", "running");
+  const absence = mayRun ? absenceText(snapshot, task, node) : undefined;
+  return noted(task, { isGivenUp: true, ...defined({ absence }) });
 }
 
 function withoutNote(task: Task, note: keyof Orchestration): Task {

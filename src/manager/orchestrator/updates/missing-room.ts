@@ -1,7 +1,7 @@
 /** Three degrees of a task without room. Each implies the one before: `isRefused`, `isRefusalFinal` and `lacksRoom`. */
 
 import { onceForEach } from "../../../base/data/memo.ts";
-import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
+import { isExpectedBack } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { FreedRoom } from "../../scheduler/freed-room.ts";
@@ -20,12 +20,9 @@ export function lacksAddress({ status }: Task): boolean {
   return status.state === "new" && status.fullNetworks !== undefined;
 }
 
-/** Whether the task is refused, and no node is reconnecting. A new manager first refuses all tasks, until the nodes have connected. */
+/** Whether the task is refused, and no node is expected back. A new manager first refuses all tasks, until the nodes have connected. */
 export function isRefusalFinal({ nodes }: Pick<ServiceContext, "nodes">, task: Task): boolean {
-  return (
-    isRefused(task) &&
-    ![...nodes.values()].some((node) => nodeStateOf(node).kind === "reconnecting")
-  );
+  return isRefused(task) && ![...nodes.values()].some(isExpectedBack);
 }
 
 /** Whether the refusal is final, and the task fits nowhere even after the stopping tasks have stopped. */

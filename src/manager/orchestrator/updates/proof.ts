@@ -5,7 +5,7 @@
 
 import { onceForEach } from "../../../base/data/memo.ts";
 import { millisecondsOf } from "../../../base/text/duration.ts";
-import { nodeStateOf, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
+import { isExpectedBack, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import {
   isTerminal,
   isUnderWay,
@@ -58,7 +58,7 @@ export function proofOf(
   // A node without a session cannot report a failure.
   const hasPassed =
     deadlines.reached(task.id, Date.parse(runningAt), monitorMsOf(service, task)) &&
-    nodeStateOf(node).kind !== "reconnecting";
+    !isExpectedBack(node);
   return { kind: hasPassed ? "passed" : "monitored", task };
 }
 
@@ -145,7 +145,7 @@ export function hasRecovered(context: ServiceContext, slots: readonly Slot[]): b
   const { snapshot, service, nodes, deadlines } = context;
   const hasLasted = (task: Task) =>
     deadlines.reached(task.id, startMsOf(task), 2 * monitorMsOf(service, task)) &&
-    nodeStateOf(nodes.get(task.nodeID ?? "")).kind !== "reconnecting";
+    !isExpectedBack(nodes.get(task.nodeID ?? ""));
   return (
     slots.every(({ wanted }) => wanted.filter(isHealthy).every(hasLasted)) &&
     worksEverywhere(snapshot, service, deadlines.nowMs)

@@ -5,7 +5,7 @@ import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
 import { presenceIn } from "../../../shared/cluster/nodes/node-state.ts";
 import { isTaskStateAtLeast, isUnderWay, type Task } from "../../../shared/cluster/objects.ts";
 import { isStopFirst } from "../../../shared/cluster/services/update-config.ts";
-import { failoverMsOf, keepsData } from "../../../shared/cluster/tasks/failover.ts";
+import { keepsData } from "../../../shared/cluster/tasks/failover.ts";
 import {
   isHealthy,
   isPrepared,
@@ -34,11 +34,7 @@ export function duplicatesIn(context: SlotContext, slot: Slot): SlotState | unde
       !isDirty(context, task) ||
       task.specVersion.index === best.specVersion.index ||
       (isServing(best, context.nodes) && task.status.state !== "running");
-    const isAwaited = (task: Task) =>
-      givesWay(context, best) && !givesWay(context, task) && task.nodeID !== undefined;
-    return others.filter(
-      (task) => isDuplicate(task) && !isKeptInReserve(context, task, best) && !isAwaited(task),
-    );
+    return others.filter((task) => isDuplicate(task) && !isKeptInReserve(context, task, best));
   });
   return tasks.length === 0 ? undefined : { kind: "unneeded", tasks };
 }
@@ -77,28 +73,18 @@ export function takesSlotSoon(context: SlotContext, slot: Slot, replacement: Tas
   return !hasTrouble && !isRefusalFinal(context, replacement);
 }
 
-/** The tasks that may stay on their nodes, the healthy ones first. Among equals, those that give way come last. */
+/** The tasks that may stay on their nodes, the healthy ones first. */
 function stayingIn(
   context: SlotContext,
   { wanted }: Slot,
 ): Record<"latest" | "old", readonly Task[]> {
   const staying = wanted
     .filter((task) => !context.rules.mustLeave(task) && !isCompleteJob(task))
-    .sort(
-      (a, b) =>
-        Number(isHealthy(b)) - Number(isHealthy(a)) ||
-        Number(givesWay(context, a)) - Number(givesWay(context, b)),
-    );
+    .sort((a, b) => Number(isHealthy(b)) - Number(isHealthy(a)));
   const { latest = [], old = [] } = Object.groupBy(staying, (task) =>
     isDirty(context, task) ? "old" : "latest",
   );
   return { latest, old };
-}
-
-/** Whether the task has returned with a node that flaps, and may run beside its replacement until that one serves. */
-function givesWay({ nodes }: ServiceContext, task: Task): boolean {
-  if (nodes.get(task.nodeID ?? "")?.isFlapping !== true) return false;
-  return task.jobIteration === undefined && !keepsData(task.spec) && failoverMsOf(task) === 0;
 }
 
 /** A slot that waits for an absent node keeps its tasks, unless one of them serves. */

@@ -75,7 +75,7 @@ export const LABELS = {
     parse: parseWait,
     default: undefined,
     defaultText:
-      "30s for jobs and tasks with a writable mount, else 0. 10m for local data after an orderly shutdown",
+      "three heartbeat periods, so 15s. 30s for jobs and tasks with a writable mount. 10m for local data after an orderly shutdown",
     ifWrong: FOR_EVER,
     syntax: "DURATION|never",
     example: "5m",

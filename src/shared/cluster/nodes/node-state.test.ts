@@ -93,10 +93,12 @@ it("reads the messages that managers of 0.5.0 store", () => {
   assert.deepEqual(nodeStateOf(stored({ state: "down", message: hung })), {
     kind: "unreachable",
     isHung: true,
+    isSuspected: false,
   });
   assert.deepEqual(nodeStateOf(stored({ state: "unknown", message: silent })), {
-    kind: "reconnecting",
-    isHostSilent: true,
+    kind: "unreachable",
+    isHung: false,
+    isSuspected: true,
   });
 });
 

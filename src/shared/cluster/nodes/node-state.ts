@@ -18,15 +18,16 @@ export type NodeState =
   | ({ readonly kind: "daemon away"; readonly lostTasks: readonly string[] } & WithoutSession)
   /** The node has a session, and its Engine does not answer. With `live-restore`, some tasks survive that. */
   | { readonly kind: "Engine away"; readonly survivingTasks?: readonly string[] }
-  /** The host has crashed or is cut off. On a hung host only the kernel answers. */
-  | { readonly kind: "unreachable"; readonly isHung: boolean }
+  /**
+   * The host has crashed, is paused or is cut off. On a hung host only the kernel answers. For three heartbeat periods the
+   * node is only suspected: it gets no clients, and keeps its tasks.
+   */
+  | { readonly kind: "unreachable"; readonly isHung: boolean; readonly isSuspected: boolean }
   /** The node has left the cluster. It is listed until a user removes it, and its host joins again as a new node. */
   | { readonly kind: "left" }
   | { readonly kind: "removed" };
 
 interface WithoutSession {
-  /** The host does not answer either. Only a raised `--dispatcher-heartbeat` keeps it from being unreachable. */
-  readonly isHostSilent: boolean;
   /** Set if the Engine was away before the session ended: the tasks that still ran. */
   readonly survivingTasks?: readonly string[];
 }
@@ -41,22 +42,39 @@ export function nodeStateOf(node: StoredState | undefined): NodeState {
   if (state === "ready") return READY;
   const reason = statusMessageKind(message);
   if (state === "down" && reason === "left") return { kind: "left" };
-  const isHostSilent = reason === "silentHost";
   if (node.description === undefined)
     return { kind: "never connected", hasTimedOut: state === "down" };
   const { runtimeProblem: engineProblem, survivingTasks } = node.description;
-  if (state === "down") {
-    return engineProblem !== undefined && message === engineProblem
-      ? { kind: "Engine away", ...defined({ survivingTasks }) }
-      : { kind: "unreachable", isHung: reason === "hung" };
-  }
+  if (state === "down" && engineProblem !== undefined && message === engineProblem)
+    return { kind: "Engine away", ...defined({ survivingTasks }) };
+  if (state === "down" || reason === "silentHost" || reason === "hung")
+    return { kind: "unreachable", isHung: reason === "hung", isSuspected: state !== "down" };
   const known: WithoutSession =
-    engineProblem === undefined
-      ? { isHostSilent }
-      : { isHostSilent, survivingTasks: survivingTasks ?? [] };
+    engineProblem === undefined ? {} : { survivingTasks: survivingTasks ?? [] };
   return lostTasks === undefined
     ? { kind: "reconnecting", ...known }
     : { kind: "daemon away", lostTasks, ...known };
+}
+
+/** Whether the node is silent, and has not been so for long enough to be down. */
+export function isSuspected(node: Node | undefined): boolean {
+  const state = nodeStateOf(node);
+  return state.kind === "unreachable" && state.isSuspected;
+}
+
+/** Whether the node has been out of touch for so short a time that no decision should count on its absence. */
+export function isExpectedBack(node: Node | undefined): boolean {
+  return nodeStateOf(node).kind === "reconnecting" || isSuspected(node);
+}
+
+export function isDownOrSuspected(node: Node | undefined): boolean {
+  return node?.status.state === "down" || isSuspected(node);
+}
+
+/** Whether the node has last reported that its host shuts down, or that its tasks have ended with its Engine. */
+export function hasNoTasksLeft(node: Node | undefined): boolean {
+  const { isShuttingDown, runtimeProblem, survivingTasks } = node?.description ?? {};
+  return isShuttingDown === true || (runtimeProblem !== undefined && survivingTasks === undefined);
 }
 
 export type Presence =

@@ -194,6 +194,12 @@ export interface NodeStatus {
   readonly lostTasks?: readonly string[];
 }
 
+/** A time in which a node did not answer. It ended before the node was down. */
+export interface Silence {
+  readonly endedAt: string;
+  readonly ms: number;
+}
+
 /** A node with a copy of a local volume. The name outlives the node. */
 export interface VolumePlace {
   readonly nodeID: NodeID;
@@ -262,8 +268,8 @@ export interface Node extends ObjectMeta {
   readonly networkProblems?: readonly string[];
   /** The kind of each of these texts. A leader of 0.6.0 changes only the texts, so they are the keys. */
   readonly networkProblemKinds?: Readonly<Record<string, NetworkProblemKind>>;
-  /** The node has gone down twice within a minute, so its tasks give way to their replacements. Written by the dispatcher. */
-  readonly isFlapping?: true;
+  /** The latest ones, the oldest first. Written by the dispatcher. */
+  readonly silences?: readonly Silence[];
   /** Written by local-volumes, and by the API when a user gives up a copy. */
   readonly volumeClaims?: readonly VolumeClaim[];
   readonly spareCopies?: readonly SpareCopy[];

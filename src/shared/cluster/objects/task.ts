@@ -107,8 +107,10 @@ export interface Orchestration {
   readonly wasAway?: true;
   /** The slot has its data on the task's node: the task has run there, or follows one that has. */
   readonly isAtHome?: true;
-  /** The node has been away for the task's `weft.failover.after`. Another task may take the slot. */
+  /** The wait for the task's absent node is over. Another task may take the slot. */
   readonly isGivenUp?: true;
+  /** Why the task was given up, such as "node2 did not answer for 15 s". Users see it once the task is replaced. */
+  readonly absence?: string;
   /** A user has chosen another copy of the task's volume. The task leaves its node. Written by the API. */
   readonly isDismissed?: true;
   /** The slot did not serve when the update reached it. The update does not wait for this task if no node has room. */

@@ -3,7 +3,7 @@
 import { canonicalHostPath } from "../../../base/disk/host-path.ts";
 import type { Wait } from "../labels/basic-values.ts";
 import { LABELS } from "../labels/label-table.ts";
-import { isDrainedOrGone, nodeStateOf } from "../nodes/node-state.ts";
+import { isDrainedOrGone, isSuspected, nodeStateOf } from "../nodes/node-state.ts";
 import {
   isTaskStateAtLeast,
   isTerminal,
@@ -12,7 +12,7 @@ import {
   type Task,
   type TaskSpec,
 } from "../objects.ts";
-import { isWanted, phaseOf } from "./task-lifecycle.ts";
+import { hasEnded, isWanted, phaseOf } from "./task-lifecycle.ts";
 
 /** The wait of a task that must not run twice. It outlasts the restart of a switch or of a Docker Engine. */
 const DEFAULT_WAIT: Wait = { ms: 30_000, text: "30s" };
@@ -133,7 +133,16 @@ export function failoverMsOf(task: Task, node?: Node): number {
 export function awaitsNode(task: Task, node: Node | undefined): boolean {
   if (isDrainedOrGone(node) || nodeStateOf(node).kind === "ready") return false;
   if (task.orchestration?.isGivenUp === true || phaseOf(task) === "history") return false;
-  return failoverMsOf(task) > 0;
+  return failoverMsOf(task) > 0 || outlastsSuspicion(task, node);
+}
+
+/**
+ * Whether the task keeps its slot because its node may only be paused. The user's `weft.failover.after` replaces this wait,
+ * and a global service's task has no slot to lose.
+ */
+export function outlastsSuspicion(task: Task, node: Node | undefined): boolean {
+  if (!isSuspected(node) || task.slot === undefined || hasEnded(task)) return false;
+  return !LABELS.failover.isSet(task.serviceAnnotations.labels);
 }
 
 /** Whether a job has begun on a host that still answers. It runs or is done, and only the absent daemon knows which. */

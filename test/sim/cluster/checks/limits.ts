@@ -11,7 +11,7 @@ import { pick } from "../world/chance.ts";
 import { Violation } from "./check.ts";
 
 const DEAD_NODE_MS = 3_000;
-const REPLACED_MS = 5_000;
+const REPLACED_MS = 18_000;
 const REPLACED_WITH_MOUNT_MS = 35_000;
 const STOPPED_ENDPOINT_MS = 200;
 /** Two nodes cannot tell which of them has failed. */

@@ -83,6 +83,10 @@ export function webSpec(Replicas: number, Image = "quick:latest"): ServiceSpec {
   };
 }
 
+export function isKind(serviceName: string): boolean {
+  return kindOf(serviceName) in KINDS;
+}
+
 export function kindOf(serviceName: string): Kind {
   return serviceName.replace(/\d+$/, "") as Kind;
 }

@@ -2,6 +2,12 @@
 import assert from "node:assert/strict";
 import { LABELS } from "../../../../src/shared/cluster/labels/label-table.ts";
 import { holdersOf } from "../checks/floating.ts";
+import {
+  SHORT_SILENCE_MS,
+  SILENCES,
+  type Silence,
+  surviveSilence,
+} from "../checks/short-silences.ts";
 import type { Cluster } from "../cluster.ts";
 import { type Program, TARGET_PORT } from "../edges/programs.ts";
 import { restartSlowly } from "../faults/engines.ts";
@@ -193,6 +199,10 @@ const STATES: Readonly<Record<string, (scene: Scene) => Promise<unknown>>> = {
   "hangs: its clients go elsewhere within 10 s, and are reset within 30 s": hangs,
   "is paused for 4 s: an only task keeps its clients": pausesFor(4),
   "is paused for 20 s: an only task keeps its clients": pausesFor(20),
+  async "is silent for 12 s: no task starts or stops"({ cluster, node }) {
+    for (const silence of Object.keys(SILENCES) as Silence[])
+      await surviveSilence(cluster, node, silence, SHORT_SILENCE_MS);
+  },
   "restarts its Engine: an only task's clients wait, and it starts once": restartsEngine,
   "boots after a power failure: no dead task returns": boots,
   "stalls for 5 s at a time: it keeps its tasks and clients": (scene) =>
@@ -269,7 +279,7 @@ scenario(
     }
     assert.deepEqual([node.engine.programs.size, await state()], [0, "unknown"]);
     node.powerOff();
-    await cluster.world.sleep(3_000);
+    await cluster.world.sleep(17_000);
     assert.equal(await state(), "down");
   },
 );

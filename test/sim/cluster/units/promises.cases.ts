@@ -99,7 +99,7 @@ scenario(
     ]);
     const isDown = (node: SimNode) => cluster.objectOf(node)?.status.state === "down";
     const problem = () => (workers.every(isDown) ? undefined : "a worker is not down");
-    assert.equal(await cluster.until(10_000, problem), undefined);
+    assert.equal(await cluster.until(20_000, problem), undefined);
     for (const repair of repairs) repair();
     await converge();
     assert.deepEqual(taskIDs(cluster), before);

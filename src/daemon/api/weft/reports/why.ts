@@ -5,6 +5,10 @@ import type { Cause } from "../../../../manager/causes/cause.ts";
 import { deployStateOf } from "../../../../manager/causes/deploy-state.ts";
 import { diagnoser } from "../../../../manager/causes/diagnosis.ts";
 import { managerCause, nodeCauses } from "../../../../manager/causes/nodes/node-causes.ts";
+import {
+  replacementRemarks,
+  silenceRemarks,
+} from "../../../../manager/causes/nodes/silence-remarks.ts";
 import { scalingLines } from "../../../../manager/causes/services/scale-causes.ts";
 import { rollbackOf } from "../../../../manager/causes/services/update-causes.ts";
 import { exposureOf } from "../../../../manager/causes/traffic/encryption-causes.ts";
@@ -34,6 +38,7 @@ export function getWhy({ context, query }: ApiCall): Answer {
     ...(node.id === nodeID ? own.map((warning) => managerCause(node, warning)) : []),
   ];
   const exposure = isCluster ? exposureOf(snapshot) : undefined;
+  const tasksOfNodes = nodes.flatMap(({ id }) => snapshot.tasksOfNode(id));
   const body: WhyAnswer = {
     Services: services
       .map((service) => {
@@ -65,6 +70,8 @@ export function getWhy({ context, query }: ApiCall): Answer {
       .sort((a, b) => a.Hostname.localeCompare(b.Hostname)),
     ...present({
       Remarks: [
+        ...silenceRemarks(nodes, nowMs),
+        ...replacementRemarks(tasksOfNodes, nowMs).map(({ problem }) => problem),
         ...subnetRemarks(nodes),
         ...(exposure ? [`${exposure.problem}. To encrypt them, ${exposure.fix}`] : []),
       ],
