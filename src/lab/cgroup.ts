@@ -4,6 +4,7 @@
  */
 import {
   existsSync,
+  globSync,
   mkdirSync,
   readdirSync,
   readFileSync,
@@ -58,6 +59,21 @@ export function removeCgroups(labId: string, machine = ""): void {
   for (const { mountPoint } of hierarchies()) {
     const dir = join(mountPoint, `${CGROUP_PREFIX}${labId}`, machine);
     untilBlocking(() => removeTree(dir), `control group ${dir} to be empty`);
+  }
+}
+
+/** Version 1: a process of a paused container does not end at SIGKILL, until its group is thawed. */
+export function thawCgroups(labId: string, machine = ""): void {
+  for (const { mountPoint } of hierarchies()) {
+    const dir = join(mountPoint, `${CGROUP_PREFIX}${labId}`, machine);
+    if (!existsSync(join(dir, "freezer.state"))) continue;
+    for (const file of globSync("**/freezer.state", { cwd: dir })) {
+      try {
+        writeFileSync(join(dir, file), "THAWED");
+      } catch {
+        // The group has ended meanwhile.
+      }
+    }
   }
 }
 

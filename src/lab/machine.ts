@@ -7,7 +7,7 @@ import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { ConflictError } from "../base/errors.ts";
 import { isOfIPv6 } from "../base/net/ip-address.ts";
-import { makeCgroups, removeCgroups } from "./cgroup.ts";
+import { makeCgroups, removeCgroups, thawCgroups } from "./cgroup.ts";
 import { HOLDER_FILE, REPOSITORY } from "./directories.ts";
 import { type Lan, type LanAddress, type LossDirection, ROUTER_IPV4 } from "./lan.ts";
 import { Namespaces } from "./namespaces.ts";
@@ -169,6 +169,7 @@ export class Machine implements Place {
 
   /** Kills all programs of the machine and removes its namespaces. Its directories stay. */
   async halt(): Promise<void> {
+    thawCgroups(this.init.labId, this.name);
     await this.#namespaces?.destroy();
     this.#namespaces = undefined;
     removeCgroups(this.init.labId, this.name);

@@ -5,7 +5,7 @@
 import { readdirSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { messageOf } from "../base/errors.ts";
-import { labsWithCgroups, removeCgroups } from "./cgroup.ts";
+import { labsWithCgroups, removeCgroups, thawCgroups } from "./cgroup.ts";
 import { ALL_ROOTS, HOLDER_FILE, ownerOf, RUN_ROOT } from "./directories.ts";
 import { isAlive, type ProcessMark, readMark } from "./process-mark.ts";
 import { untilBlocking } from "./until.ts";
@@ -25,6 +25,7 @@ export function sweep(): string[] {
 
 /** Removes one lab without asynchronous code: its namespaces, control groups and directories. */
 export function removeLab(id: string): void {
+  thawCgroups(id);
   for (const holder of holdersOf(id)) endHolder(holder);
   removeCgroups(id);
   for (const root of ALL_ROOTS) {
