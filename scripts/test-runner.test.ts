@@ -78,6 +78,18 @@ test("a failure prints the end of the daemons' logs, and the summary keeps the c
   assert.match(summary, /Error: the crash/);
 });
 
+test("the summary names the source files of failed units", () => {
+  const files = { a: PASSES, b: 'test("fails", () => { throw 1; });', c: "throw 1;", d: PASSES };
+  const { stdout } = outputOf(files, [join(TEST, "run.ts"), "unit"]);
+  assert.match(stdout, /^FAILED in unit: src.base.b.test.ts, src.base.c.test.ts$/m);
+});
+
+test("a missing file is named", () => {
+  const { status, stderr } = outputOf({}, [join(TEST, "run.ts"), "src/lost.test.ts"]);
+  assert.equal(status, 2);
+  assert.match(stderr, /^src.lost.test.ts is no suite, and no such file exists/);
+});
+
 test("the summary has the errors within an error", () => {
   const files = {
     "a.root": `test("nested", () => { throw new Error("outer", { cause: new Error("inner") }); });

@@ -5,7 +5,7 @@
  */
 import { existsSync, globSync, mkdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
-import { join, relative, resolve } from "node:path";
+import { dirname, join, relative, resolve } from "node:path";
 import { run } from "node:test";
 import { spec } from "node:test/reporters";
 import { systemClock, within } from "../src/base/clock.ts";
@@ -128,9 +128,10 @@ const askedFiles = args.filter(existsSync).map((file) => relative(process.cwd(),
 const asked = args.filter((arg) => !existsSync(arg));
 const names =
   isExcept || args.length === 0 ? DEFAULT_SUITES.filter((suite) => !asked.includes(suite)) : asked;
-if (asked.some((name) => !(name in SUITES))) {
+const unknown = asked.find((name) => !(name in SUITES));
+if (unknown !== undefined) {
   process.stderr.write(
-    `usage: node test/run.ts [--except] [${Object.keys(SUITES).join("|")}|FILE]…\n`,
+    `${unknown} is no suite, and no such file exists.\nusage: node test/run.ts [--except] [${Object.keys(SUITES).join("|")}|FILE]…\n`,
   );
   process.exit(2);
 }
@@ -275,6 +276,13 @@ async function runFile(pool: Pool, file: string): Promise<void> {
     env: { ...process.env, ...ENVIRONMENTS[pool.name], WEFT_LAB_LOGS: resolve(logs) },
   });
   const failedTests: string[] = [];
+  /** A generated file has one suite for each source file, which has that file's name. */
+  const isGenerated = dirname(file) === MODULE_FILES;
+  let source = file;
+  const failedSources = new Set<string>();
+  events.on("test:start", ({ name, nesting }) => {
+    if (isGenerated && nesting === 0) source = name;
+  });
   // Later failures in a file often follow from the first one.
   let report: FailureReport | undefined;
   let stderr = "";
@@ -291,8 +299,9 @@ async function runFile(pool: Pool, file: string): Promise<void> {
     // Node's message for a process that has crashed is only "test failed".
     const crash = "exitCode" in error ? lastLines(stderr) : "";
     failedTests.push(`${name}: ${shortened(`${messagesOf(error.cause ?? error)} ${crash}`)}`);
+    failedSources.add(source);
     // The run may be cut off before the file's output is printed.
-    if (failedTests.length === 1) print(`✖ ${file}: ${failedTests[0]}\n`);
+    if (failedTests.length === 1) print(`✖ ${source}: ${failedTests[0]}\n`);
   });
   const forbiddenSkips: string[] = [];
   events.on("test:pass", ({ name, ...marks }) => {
@@ -326,7 +335,8 @@ async function runFile(pool: Pool, file: string): Promise<void> {
   const counts = byFile.get(file) ?? NOTHING;
   byFile.set(file, { ...counts, failed: counts.failed + forbiddenSkips.length });
   failedTests.push(...forbiddenSkips, ...(report?.short ?? []));
-  if (hasFailed(byFile.get(file) ?? NOTHING)) suiteOf.get(file)?.failures.set(file, failedTests);
+  const named = failedSources.size === 0 ? file : [...failedSources].join(", ");
+  if (hasFailed(byFile.get(file) ?? NOTHING)) suiteOf.get(file)?.failures.set(named, failedTests);
 }
 
 function countsOf(
