@@ -74,6 +74,8 @@ export interface Cause {
   readonly fix: string;
   /** The advice has a command that changes the service's spec. That also starts its ended tasks again. */
   readonly changesSpec?: true;
+  /** Only a user can end it, so `weft why --wait` does not wait for that. */
+  readonly isLasting?: true;
   /** Without a fix: what was checked. */
   readonly checked?: string;
   /**

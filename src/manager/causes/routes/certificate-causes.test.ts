@@ -61,8 +61,7 @@ const attempt = { directory, round, count: 1, retryAtMs: 0, failure };
 test("a name without a certificate says what it lacks", async () => {
   assert.equal(
     await problems(() => {}, { hosts: "a.test,b.test,*.c.test" }),
-    "failing *.c.test: no certificate, because Weft orders none for an IP address, or for a wildcard without DNS-01\n" +
-      "warning a.test, b.test: no certificate, because ACME is not enabled",
+    "failing *.c.test: no certificate, because Weft orders none for an IP address, or for a wildcard without DNS-01",
   );
   assert.match(await ofRecord({}), /^warning a.test: no certificate, because its order is not/);
   assert.equal(
@@ -71,6 +70,17 @@ test("a name without a certificate says what it lacks", async () => {
   );
   assert.equal(await ofRecord({ issued }), "");
   assert.equal(await problems(() => {}, { labels: { "weft.http.tls": "off" } }), "");
+});
+
+test("a name that has no certificate because ACME is off is a remark", async () => {
+  const store = createMemoryStore();
+  const service = routedService("shop", "a.test");
+  await store.update((tx) => tx.put("service", service));
+  const { advice } = diagnoser(store.view(), NOW_MS)(service);
+  assert.match(
+    advice.get("a.test: no certificate, because ACME is not enabled") ?? "",
+    /acme enable/,
+  );
 });
 
 test("a failed renewal is a warning until the certificate expires", async () => {

@@ -1,5 +1,6 @@
 /** Host names that lack a valid certificate, or soon will. */
 
+import { defined } from "../../../base/data/defined.ts";
 import { onceForEach } from "../../../base/data/memo.ts";
 import { plainLine } from "../../../base/text/plain-text.ts";
 import { commandLine } from "../../../base/text/shell-command.ts";
@@ -35,7 +36,7 @@ const INTERRUPTIONS_MIN = 3;
 const NAME_LENGTH_MAX = 253;
 
 /** The problem of one host. Its sentence is "NAME: STATE, because REASON". */
-export interface CertificateProblem extends Pick<Cause, "severity" | "fix"> {
+export interface CertificateProblem extends Pick<Cause, "severity" | "fix" | "harm" | "isLasting"> {
   readonly state: string;
   readonly reason: string;
 }
@@ -104,7 +105,9 @@ export function certificateCauses({ snapshot, service, nowMs }: Subject): readon
     const problem = `${someOf(group.map(({ host }) => host))}: ${text}`;
     return group
       .slice(0, 1)
-      .map(({ severity, fix }) => cause({ kind: "certificate", severity, problem, fix }));
+      .map(({ severity, fix, harm, isLasting }) =>
+        cause({ kind: "certificate", severity, problem, fix, ...defined({ harm, isLasting }) }),
+      );
   });
 }
 
@@ -124,7 +127,10 @@ export function certificateProblem(
   state: HostState,
   nowMs: number,
 ): CertificateProblem | undefined {
-  const problem = sourceProblem(snapshot, state, nowMs);
+  const found = sourceProblem(snapshot, state, nowMs);
+  // Only an issuer brings a certificate without a user.
+  const isOrdered = state.kind === "acme" && acmeAccountIn(snapshot) !== undefined;
+  const problem = found && !isOrdered ? { ...found, isLasting: true as const } : found;
   const served = chooseCertificate(snapshot, host, nowMs);
   const [keeper] = served === undefined ? defaultsAmong(snapshot.list("service")) : [];
   if (problem !== undefined && keeper !== undefined)
@@ -249,6 +255,8 @@ function orderProblem(
     return {
       severity: state === EXPIRED ? "failing" : "warning",
       state,
+      // A name that has never had a certificate answers in plain HTTP, as before a cluster's first `weft acme enable`.
+      ...(state === NONE && { harm: "none" }),
       ...pendingOrder(snapshot),
     };
   const { obstacle } = orderConditions(snapshot, zone);

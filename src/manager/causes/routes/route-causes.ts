@@ -124,6 +124,7 @@ function takenNames(
       : cause({
           kind: "label",
           severity: "failing",
+          isLasting: true,
           problem: `service ${owner.spec.name} gets the requests for ${someOf(names)}`,
           fix: `Remove the name from one of the labels ${LABELS.httpHost.name}, or give one service another ${LABELS.httpPath.name}.`,
         }),

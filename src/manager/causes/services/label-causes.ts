@@ -60,5 +60,5 @@ export const labelCauses = onceForEach(({ spec }: Service): readonly Cause[] => 
 
 function labelCause(problem: string, flag: string): Cause {
   const fix = `Correct the label with ${flag}-rm and ${flag}-add, or in the stack file.`;
-  return cause({ kind: "label", severity: "warning", problem, fix });
+  return cause({ kind: "label", severity: "warning", problem, fix, isLasting: true });
 }

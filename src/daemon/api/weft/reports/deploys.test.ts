@@ -156,3 +156,13 @@ test("a deploy with a canary is done when that serves, and again after its promo
   assert.equal(await it.deploy(image("v2")), "pending,done");
   assert.equal(await it.promote(), "pending,done");
 });
+
+test("a wait ends when waiting cannot bring a certificate", async () => {
+  const route = { "weft.http.host": "a.test", "weft.http.port": "80" };
+  await using it = await stage();
+  assert.equal(await it.create({ labels: route }), "pending,done");
+  assert.match(
+    await it.deploy({ labels: { ...route, "weft.http.host": "*.a.test" } }),
+    /^(pending,)?failed$/,
+  );
+});
