@@ -43,7 +43,11 @@ const ORDERS: Readonly<Record<string, readonly (readonly string[])[]>> = {
     ["*"],
   ],
   "src/daemon": [["api"], ["*"]],
-  "src/commands": [["compose", "doctor", "ui", "volume-move"], ["import", "setup"], ["cli"]],
+  "src/commands": [
+    ["compose", "doctor", "ui", "volume-move"],
+    ["deploy", "import", "setup"],
+    ["cli"],
+  ],
 };
 
 /** Folders that files outside may import only through one file. */

@@ -9,7 +9,9 @@ type Loaders = Readonly<Record<string, () => Promise<Command>>>;
 /** By their headings in the help, in its order. */
 const GROUPS: Readonly<Record<string, Loaders>> = {
   "Daily work": {
+    deploy: async () => (await import("./deploy.ts")).deployCommand,
     why: async () => (await import("./reports/why.ts")).whyCommand,
+    logs: async () => (await import("./logs/logs.ts")).logsCommand,
     stats: async () => (await import("./reports/stats.ts")).statsCommand,
     ui: async () => (await import("./ui.ts")).uiCommand,
     nodes: async () => (await import("./reports/nodes.ts")).nodesCommand,

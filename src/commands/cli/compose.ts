@@ -1,45 +1,19 @@
 /** `weft compose convert` */
-import { resolve } from "node:path";
 import { text } from "node:stream/consumers";
 import { replaceFile } from "../../base/disk/files.ts";
 import { InvalidParameterError } from "../../base/errors.ts";
-import {
-  dockerCliVersion,
-  findCompose,
-  readProject,
-  readVariables,
-} from "../compose/compose-program.ts";
-import { convertProject, payloadVariables } from "../compose/convert.ts";
+import { findCompose } from "../compose/compose-program.ts";
+import { convertFiles } from "../compose/convert-files.ts";
 import { formatStack } from "../compose/escapes.ts";
 import { formatFindings } from "../compose/finding-text.ts";
 import type { Command } from "./command.ts";
+import { addressOf, dockerSetting } from "./connection/docker-setting.ts";
+import { COMPOSE_OPTIONS } from "./options/compose-options.ts";
 import { type OptionTable, readOptions, splitWords } from "./options/options.ts";
 import { UsageError } from "./usage-error.ts";
 
 const OPTIONS = {
-  file: {
-    kind: "strings",
-    short: "f",
-    value: "FILE",
-    help: "Compose file, or - for standard input; may be repeated",
-  },
-  profile: { kind: "strings", value: "NAME", help: "profile to enable; may be repeated" },
-  "env-file": {
-    kind: "strings",
-    value: "FILE",
-    help: "file with variables, instead of .env; may be repeated",
-  },
-  "project-name": {
-    kind: "string",
-    short: "p",
-    value: "NAME",
-    help: "name of the Compose project",
-  },
-  "project-directory": {
-    kind: "string",
-    value: "DIR",
-    help: "directory of .env and of relative paths; default that of the first file",
-  },
+  ...COMPOSE_OPTIONS,
   stack: {
     kind: "string",
     value: "NAME",
@@ -58,7 +32,7 @@ export const composeCommand: Command = {
   operands: "convert",
   actions: { convert: { options: Object.keys(OPTIONS) } },
   description: [
-    "Prints a stack file for 'docker stack deploy'. Keys that stacks lack, such as depends_on and devices, become Weft's labels. Standard error lists what could not be converted, and what to do about it.",
+    "Prints a stack file for 'docker stack deploy'. Keys that stacks lack, such as depends_on and devices, become Weft's labels. Standard error lists what could not be converted, and what to do about it. If Docker's context is on another machine, a project's file that is mounted read-only becomes a config.",
     "Docker Compose 2 or later reads the files, and finds them as 'docker compose up' does. The output contains the values of variables, passwords included. Needs no daemon.",
   ],
   options: OPTIONS,
@@ -77,21 +51,13 @@ export const composeCommand: Command = {
       throw new UsageError("expected 'weft compose convert'. Name files with -f");
     }
     const options = readOptions(OPTIONS, { words: flags, env: process.env });
-    const [compose, cliVersion] = await Promise.all([findCompose(), dockerCliVersion()]);
+    const compose = await findCompose();
     const input = options.file.includes("-") ? await text(process.stdin) : "";
-    const { project, warnings } = await readProject(compose, options, input);
-    const directory = options["content-dir"];
-    const contentDirectory =
-      directory === undefined
-        ? undefined
-        : {
-            path: resolve(directory),
-            variables: await readVariables(compose, options, payloadVariables(project)),
-          };
-    const { stack, files, findings } = convertProject(project, {
-      cliVersion,
-      stackName: options.stack,
-      contentDirectory,
+    const { stack, files, findings, warnings } = await convertFiles({
+      compose,
+      options,
+      input,
+      isRemote: isClusterRemote(),
     });
     process.stderr.write(warnings + formatFindings(findings));
     if (options.strict && findings.some(({ kind }) => kind === "unconverted")) {
@@ -102,3 +68,9 @@ export const composeCommand: Command = {
     return 0;
   },
 };
+
+/** Whether `docker stack deploy` would reach another machine, which lacks this one's files. */
+function isClusterRemote(): boolean {
+  const setting = dockerSetting();
+  return setting !== undefined && addressOf(setting)?.startsWith("unix://") !== true;
+}

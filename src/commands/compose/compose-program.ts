@@ -54,17 +54,25 @@ async function outputOf(program: string, args: readonly string[]): Promise<strin
   }
 }
 
+export function projectFlags(options: ComposeOptions): readonly string[] {
+  const keys = ["file", "profile", "env-file", "project-name", "project-directory"] as const;
+  return keys.flatMap((key) => [options[key] ?? []].flat().map((one) => `--${key}=${one}`));
+}
+
 /** `input`: the file `-`. `warnings`: Compose's own, as for an unset variable. */
 export async function readProject(
   [name, ...words]: ComposeProgram,
   options: ComposeOptions,
   input: string,
+  {
+    flags = [],
+    environment = process.env,
+  }: { readonly flags?: readonly string[]; readonly environment?: NodeJS.ProcessEnv } = {},
 ): Promise<{ readonly project: Json; readonly warnings: string }> {
-  const keys = ["file", "profile", "env-file", "project-name", "project-directory"] as const;
-  const flags = keys.flatMap((key) => [options[key] ?? []].flat().map((one) => `--${key}=${one}`));
-  const args = [...words, ...flags, "config", "--format", "json"];
+  const args = [...words, ...projectFlags(options), "config", "--format", "json", ...flags];
   const { status, stdout, stderr } = await runProgram(name, args, {
     input,
+    environment,
     deadlineMs: DEADLINE_MS,
   });
   if (status !== 0) throw new SystemError(`Docker Compose failed: ${stderr.trim()}`);

@@ -96,7 +96,7 @@ function imageOf(project: Project, key: string, service: Section): string {
   if (service.has("build")) {
     service.note(
       "build",
-      "A stack builds nothing. Run 'docker compose build' on this manager first",
+      "A stack builds nothing. Run 'docker compose build' first, or use 'weft deploy'",
     );
   }
   const policy = service.text("pull_policy") ?? "always";

@@ -92,6 +92,12 @@ const CLUSTER = {
 const BODIES: Readonly<Record<string, unknown>> = {
   "/services/create": SERVICE,
   "/services/:id/update": SERVICE,
+  "/weft/stacks/:name/plan": {
+    Networks: [NETWORK],
+    Secrets: [PAYLOAD],
+    Services: [SERVICE],
+    Prune: true,
+  },
   "/secrets/create": PAYLOAD,
   "/configs/create": PAYLOAD,
   "/secrets/:id/update": PAYLOAD,

@@ -34,7 +34,7 @@ import {
 import type { Prerequisite } from "./request/backend.ts";
 import type { ApiRoute, Handler } from "./request/call.ts";
 import { attachImage } from "./services/image-pins.ts";
-import { serviceLogs, taskLogs } from "./services/service-logs.ts";
+import { namedLogs, serviceLogs, taskLogs } from "./services/service-logs.ts";
 import {
   deleteService,
   inspectService,
@@ -76,6 +76,8 @@ import {
   postRebalance,
   postRebalanceStop,
 } from "./weft/services/rebalance.ts";
+import { getStackAddresses } from "./weft/stacks/stack-addresses.ts";
+import { postStackPlan } from "./weft/stacks/stack-plan.ts";
 import { tracePacket } from "./weft/trace/trace.ts";
 import { getVolumePolicy, postVolumePolicy } from "./weft/volumes/policy.ts";
 import {
@@ -225,6 +227,24 @@ export const API_ROUTES: readonly ApiRoute[] = [
   weft("GET", "/tasks", listTasks, "lists tasks"),
   weft("GET", "/tasks/:id", inspectTask, "describes a task"),
   weft("GET", "/tasks/:id/logs", taskLogs, "streams the logs of a task"),
+  weft(
+    "GET",
+    "/weft/logs",
+    namedLogs,
+    "streams the logs of the stack or service in each `name`, for `weft logs`",
+  ),
+  weft(
+    "POST",
+    "/weft/stacks/:name/plan",
+    postStackPlan,
+    "tries the writes of a deploy without storing them, and lists their changes and refusals",
+  ),
+  weft(
+    "GET",
+    "/weft/stacks/:name/addresses",
+    getStackAddresses,
+    "lists the addresses at which a stack answers",
+  ),
   weft(
     "GET",
     "/weft/mesh",

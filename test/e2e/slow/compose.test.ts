@@ -1,4 +1,4 @@
-/** `weft compose convert` with the real Compose and Docker's CLIs. */
+/** `weft compose convert` and `weft deploy` with the real Compose and Docker's CLIs. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -13,6 +13,7 @@ import {
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
 import { Swarm } from "../../support/swarm.ts";
+import { deployCases } from "./deploy-cases.ts";
 
 const SHOP = join(REPOSITORY, "src/commands/compose/testing/shop");
 const SERVERS = ["db", "app-test", "web", "monitor", "cache"].map((name) => `shop_${name}`);
@@ -73,7 +74,7 @@ describe("a Compose project", {
   };
 
   before(async () => {
-    swarm = await Swarm.create({ hosts: 1, clients: 0, images: ["busybox", "nginx"] });
+    swarm = await Swarm.create({ hosts: 1, images: ["busybox", "nginx"] });
     await sh(
       `mkdir -p /run/docker-config/cli-plugins; ln -s ${COMPOSE} /run/docker-config/cli-plugins/`,
     );
@@ -205,4 +206,6 @@ describe("a Compose project", {
     }
     await swarm.remove("slow_logs", "slow_inherited");
   });
+
+  deployCases(() => swarm);
 });

@@ -1,4 +1,4 @@
-/** `weft compose convert`. */
+/** `weft compose convert`, `weft deploy` and `weft logs`. */
 import assert from "node:assert/strict";
 import { COMPOSE, composeUnavailable } from "../../../src/lab/docker-clis.ts";
 import type { Features } from "../installed-cluster.ts";
@@ -8,6 +8,10 @@ const PROJECT = `
 services:
   first: { image: nginx, restart: always }
   web: { image: nginx, ports: ["$PORT:80"], mem_limit: 64m, shm_size: 1m, depends_on: [first] }
+`;
+const BUILT = `
+services:
+  web: { build: ., ports: ["8080:80"], volumes: ["./note:/note:ro"], deploy: { mode: global } }
 `;
 
 export const COMPOSE_FILES: Features = {
@@ -23,5 +27,23 @@ export const COMPOSE_FILES: Features = {
     await cluster.answering(8080);
     assert.match(await n1.sh("docker service inspect shop_web"), /"weft.after": "first"/);
     await n1.sh(`docker stack rm shop; rm ${PLUGINS}/docker-compose`);
+  },
+
+  async "a project is built, deployed with its files, and read in its logs"(cluster, t) {
+    const reason = composeUnavailable();
+    if (reason !== undefined) return t.skip(reason);
+    const { n1 } = cluster;
+    await n1.sh(`mkdir -p ${PLUGINS} /tmp/notes`);
+    await n1.copy(COMPOSE, `${PLUGINS}/docker-compose`);
+    await n1.sh(`chmod +x ${PLUGINS}/docker-compose`);
+    const files = "echo FROM nginx > Dockerfile; echo note > note; cat > compose.yaml";
+    await n1.sh(`cd /tmp/notes; ${files}`, { stdin: BUILT });
+    // Compose 5 needs a newer buildx than Debian has.
+    const printed = await n1.sh("cd /tmp/notes; DOCKER_BUILDKIT=0 weft deploy");
+    assert.match(printed, /notes_web is healthy[^]*:8080\/tcp \(every node\)/);
+    await cluster.answering(8080);
+    assert.match(await n1.sh("docker config ls"), /notes_note-/);
+    assert.match(await n1.sh("weft logs notes"), /notes_web@n1 \| /);
+    await n1.sh(`docker stack rm notes; rm ${PLUGINS}/docker-compose`);
   },
 };

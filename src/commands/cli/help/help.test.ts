@@ -44,7 +44,7 @@ test("all help texts fit a terminal of 100 columns", async () => {
 test("the overview begins with the daily commands, and lists each command once", async () => {
   const commands = await loadCommands();
   const text = overviewHelp(commands, "/usr/share/doc/weft/README.md");
-  assert.match(text, /\[OPTIONS\]\n\nDaily work:\n {2}why /);
+  assert.match(text, /\[OPTIONS\]\n\nDaily work:\n {2}deploy /);
   assert.match(text, /\nThe manual begins at \/usr\/share\/doc\/weft\/README\.md\n$/);
   for (const [name] of commands) assert.equal(text.split(`\n  ${name}  `).length, 2, name);
 });

@@ -9,11 +9,10 @@ import { addressOf, dockerSetting, isUsualSocket } from "../connection/docker-se
 const DOCKER_COMMANDS: Readonly<Record<string, readonly string[]>> = {
   "": [
     ..."service stack node swarm network container image system".split(" "),
-    ..."ps logs exec inspect info events run cp top".split(" "),
+    ..."ps exec inspect info events run cp top".split(" "),
   ],
   "swarm ": ["init", "join", "join-token", "leave", "unlock"],
   "service ": ["create", "ls", "scale", "update", "rollback", "rm"],
-  "stack ": ["deploy"],
 };
 
 /** `words`: those after the unknown one. */

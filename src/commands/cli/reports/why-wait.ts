@@ -13,11 +13,15 @@ export interface Wait {
   readonly clock: { monotonic(): number; sleep(ms: number): Promise<unknown> };
   /** Gets a line whenever the state changes. */
   readonly report: (line: string) => void;
+  /** Gets each answer, with that line. */
+  readonly watch?: (answer: WhyAnswer, line: string) => void;
 }
 
 export interface Result {
   readonly answer: WhyAnswer;
   readonly status: number;
+  /** Why the wait has ended. */
+  readonly reason: string;
 }
 
 interface Verdict {
@@ -31,7 +35,7 @@ interface Verdict {
  * Resolves with the last answer and the exit status. Rejects if the first question fails, as on a worker, or if the name
  * is gone. The wait outlasts other failures, such as a restart of the daemon.
  */
-export async function awaitVerdict({ ask, limitMs, clock, report }: Wait): Promise<Result> {
+export async function awaitVerdict({ ask, limitMs, clock, report, watch }: Wait): Promise<Result> {
   const endMs = clock.monotonic() + limitMs;
   const judge = new DeployJudge();
   let answer = await ask();
@@ -41,6 +45,7 @@ export async function awaitVerdict({ ask, limitMs, clock, report }: Wait): Promi
     );
   let verdict = judge.verdictOn(answer);
   report(verdict.text);
+  watch?.(answer, verdict.text);
   while (!verdict.isFinal && clock.monotonic() < endMs) {
     await clock.sleep(PAUSE_MS);
     const before = verdict.text;
@@ -53,9 +58,11 @@ export async function awaitVerdict({ ask, limitMs, clock, report }: Wait): Promi
       verdict = { status: EXIT.unknown, text: `waiting for the manager: ${messageOf(error)}` };
     }
     if (verdict.text !== before) report(verdict.text);
+    watch?.(answer, verdict.text);
   }
-  if (!verdict.isFinal) report("the time of --wait is over");
-  return { answer, status: verdict.status };
+  const reason = verdict.isFinal ? verdict.text : "the time of --wait is over";
+  if (!verdict.isFinal) report(reason);
+  return { answer, status: verdict.status, reason };
 }
 
 /** Remembers each rollback, because somebody's next deploy erases it from the answers. */

@@ -16,7 +16,7 @@ import {
 import { type OptionTable, readOptions, splitWords } from "../options/options.ts";
 import { UsageError } from "../usage-error.ts";
 import { describeCluster, describeNamed, EXIT, exitStatusOf } from "./why-text.ts";
-import { awaitVerdict, type Result } from "./why-wait.ts";
+import { awaitVerdict, type Result, type Wait } from "./why-wait.ts";
 
 const OPTIONS = {
   host: DAEMON_HOST_OPTION,
@@ -33,7 +33,7 @@ export const whyCommand: Command = {
   operands: "[SERVICE|STACK|NODE]",
   description: [
     "With the name of a service, stack or node, says what is wrong with it and what to do, or that all is well. Without one, shows every node and service that has a problem. Works on every manager.",
-    "With --wait, it ends when all tasks run the deployed version without a problem, and all jobs are complete. It fails if the deploy was paused or rolled back, or if the time is over.",
+    "With --wait, it ends when all tasks run the deployed version without a problem, and all jobs are complete. It fails if the deploy was paused or rolled back, if only a user can end a problem, or if the time is over.",
     "It checks tasks, health checks, ports, tunnels and the statuses of host names. It also reads the nodes' reports on disks, firewalls, limits and failed connections. It does not check the content of answers, or what no client has tried. 'weft doctor' checks a host's routes and encryption.",
   ],
   options: OPTIONS,
@@ -58,7 +58,7 @@ export const whyCommand: Command = {
     const options = readOptions(OPTIONS, { words: flags, env: process.env });
     const format = choiceOf("format", TABLE_FORMATS, options.format);
     const [name] = operands;
-    const result = await examine(options.host, name, limitOf(options.wait));
+    const result = await examine(options.host, name, options.wait);
     if (result === undefined) return EXIT.unknown;
     const { answer, status } = result;
     const lines = name === undefined ? describeCluster(answer) : describeNamed(answer);
@@ -68,8 +68,7 @@ export const whyCommand: Command = {
   },
 };
 
-function limitOf(wait: string | undefined): number | undefined {
-  if (wait === undefined) return undefined;
+export function limitOf(wait: string): number {
   const limitMs = parseDuration(wait);
   if (limitMs === undefined)
     throw new UsageError(`--wait must be a duration such as 90s or 5m, not "${wait}"`);
@@ -80,20 +79,32 @@ function limitOf(wait: string | undefined): number | undefined {
 async function examine(
   host: string | undefined,
   name: string | undefined,
-  limitMs: number | undefined,
-): Promise<Result | undefined> {
-  const query = name === undefined ? "" : `?${new URLSearchParams({ name }).toString()}`;
-  const ask = async () => (await askDaemon(host, `/weft/why${query}`)) as WhyAnswer;
-  const clock = { monotonic: () => performance.now(), sleep };
+  wait: string | undefined,
+): Promise<Omit<Result, "reason"> | undefined> {
   try {
-    if (limitMs !== undefined) return await awaitVerdict({ ask, limitMs, clock, report });
-    const answer = await ask();
+    if (wait !== undefined)
+      return await awaitDeploy(host, name, { limitMs: limitOf(wait), report });
+    const answer = await askWhy(host, name);
     return { answer, status: exitStatusOf(answer) };
   } catch (error) {
     if (error instanceof UsageError) throw error;
     report(messageOf(error));
     return undefined;
   }
+}
+
+export function awaitDeploy(
+  host: string | undefined,
+  name: string | undefined,
+  wait: Omit<Wait, "ask" | "clock">,
+): Promise<Result> {
+  const clock = { monotonic: () => performance.now(), sleep };
+  return awaitVerdict({ ...wait, ask: () => askWhy(host, name), clock });
+}
+
+async function askWhy(host: string | undefined, name: string | undefined): Promise<WhyAnswer> {
+  const query = name === undefined ? "" : `?${new URLSearchParams({ name }).toString()}`;
+  return (await askDaemon(host, `/weft/why${query}`)) as WhyAnswer;
 }
 
 function report(line: string): void {

@@ -18,6 +18,8 @@ const KEY_PATHS = ["/swarm", "/swarm/unlockkey", "/weft/backup"];
 const REPEAT_MS = 10 * 60_000;
 /** Frequent POST requests that only continue an operation. */
 const CONTINUATION = /^POST \/((containers|exec)\/[^/]+\/(resize|wait)|weft\/volumes\/moves\/\w+)$/;
+/** A POST request that changes nothing. */
+const PLAN = /^\/weft\/stacks\/[^/]+\/plan$/;
 /** The parameters that name an object or an action. Others, such as a build's arguments, can hold passwords. */
 const LOGGED_PARAMETER =
   /^(name|service|node|volume|address|force|rollback|rotate\w+)=(?!false$|none$)/;
@@ -29,8 +31,8 @@ type Request = Pick<IncomingMessage, "method" | "url" | "socket">;
 export function logChanges(server: Server, log: Logger, clock: Clock): void {
   const isRepeated = repeatCheck(clock);
   const onRequest: RequestListener = (request, response) => {
-    const isRead = request.method === "GET" || request.method === "HEAD";
     const { path } = targetOf(request);
+    const isRead = request.method === "GET" || request.method === "HEAD" || PLAN.test(path);
     if (isRead ? !KEY_PATHS.includes(path) : CONTINUATION.test(`${request.method} ${path}`)) return;
     // The client's process may have ended when the answer is complete.
     const fields = describe(request);

@@ -3,7 +3,7 @@ import type { Clock } from "../../../base/clock.ts";
 import type { PinnedImage } from "../../../shared/cluster/objects.ts";
 import { decodeImage } from "../../../shared/docker/engine-objects.ts";
 import { isSameImage } from "../../../shared/docker/image-names.ts";
-import { identityOf } from "../../../shared/protocol/image-identity.ts";
+import { identityOf, isFromRegistry } from "../../../shared/protocol/image-identity.ts";
 import { type EngineAnswer, jsonOf } from "./engine-proxy.ts";
 
 /** A lookup counts for a write within this time after its end. */
@@ -47,6 +47,12 @@ export class ImageLookups {
     this.#lookups = this.#lookups.filter((each) => each !== lookup && each.at >= since);
     return lookup;
   }
+}
+
+/** `here` is the Engine's answer for the image's name. */
+export function lookupWith(here: EngineAnswer, hasFailed: boolean): Lookup {
+  if (here.status !== 200) return { hasFailed, found: undefined, isPulled: false };
+  return { hasFailed, found: foundIn(here), isPulled: isFromRegistry(decodeImage(jsonOf(here))) };
 }
 
 export function foundIn(answer: EngineAnswer): FoundImage {

@@ -323,7 +323,7 @@ const lastVNIs = new WeakMap<Store, number>();
 const INGRESS_IS_GLOBAL = "Ingress network can only be global scope network";
 
 /** Refuses a name that the local Engine uses, because the placeholder needs it. */
-async function checkLocalNames(call: ApiCall, name: string): Promise<void> {
+export async function checkLocalNames(call: ApiCall, name: string): Promise<void> {
   const { described } = await engineNetwork(call, name);
   if (described.Name === name && !isPlaceholder(described)) throw nameTaken(name);
 }

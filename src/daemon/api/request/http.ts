@@ -22,13 +22,21 @@ export function expectsContinue(request: IncomingMessage): boolean {
 const bodies = new WeakMap<IncomingMessage, Promise<Buffer>>();
 
 /** Reads a request's whole body. Refuses a body that is too large. */
-export function readBody(request: IncomingMessage, response: ServerResponse): Promise<Buffer> {
-  const body = bodies.get(request) ?? readOnce(request, response);
+export function readBody(
+  request: IncomingMessage,
+  response: ServerResponse,
+  bytesMax = MAX_BODY_BYTES,
+): Promise<Buffer> {
+  const body = bodies.get(request) ?? readOnce(request, response, bytesMax);
   bodies.set(request, body);
   return body;
 }
 
-async function readOnce(request: IncomingMessage, response: ServerResponse): Promise<Buffer> {
+async function readOnce(
+  request: IncomingMessage,
+  response: ServerResponse,
+  bytesMax: number,
+): Promise<Buffer> {
   if (expectsContinue(request)) response.writeContinue();
   const chunks: Buffer[] = [];
   let size = 0;
@@ -36,14 +44,14 @@ async function readOnce(request: IncomingMessage, response: ServerResponse): Pro
     // The stream has no encoding set, so its chunks are buffers.
     const bytes = chunk as Buffer;
     size += bytes.length;
-    if (size > MAX_BODY_BYTES) break;
+    if (size > bytesMax) break;
     chunks.push(bytes);
   }
-  if (size <= MAX_BODY_BYTES) return Buffer.concat(chunks);
+  if (size <= bytesMax) return Buffer.concat(chunks);
   // Discards the rest. Some clients, such as Python's, read the answer only when they have sent everything.
   request.resume();
   throw new InvalidParameterError(
-    `the request's body is larger than ${MAX_BODY_BYTES / (1024 * 1024)} MiB`,
+    `the request's body is larger than ${bytesMax / (1024 * 1024)} MiB`,
   );
 }
 

@@ -28,7 +28,7 @@ import { decodeImage } from "../../../shared/docker/engine-objects.ts";
 import { isSameImage } from "../../../shared/docker/image-names.ts";
 import { isFromRegistry } from "../../../shared/protocol/image-identity.ts";
 import { jsonOf } from "../engine/engine-proxy.ts";
-import { type FoundImage, foundIn } from "../engine/image-lookups.ts";
+import { type FoundImage, foundIn, type Lookup, lookupWith } from "../engine/image-lookups.ts";
 import { type ApiCall, readRequest } from "../request/call.ts";
 
 /** The header that carries the image to the leader. */
@@ -45,6 +45,9 @@ export const imagePin = v.object({
 });
 const foundImage = v.object({ image: imagePin, createdAt: v.string() });
 
+/** The image that a write takes. Undefined leaves it to the spec and to the stored pin. */
+export type ImageChoice = FoundImage | typeof STORED_DIGEST | undefined;
+
 /** Adds this manager's image to a client's request. The handler refuses an invalid request. */
 export async function attachImage(call: ApiCall): Promise<void> {
   const found = await imageFor(call).catch(() => undefined);
@@ -52,7 +55,7 @@ export async function attachImage(call: ApiCall): Promise<void> {
   else call.request.headers[IMAGE_HEADER] = JSON.stringify(found);
 }
 
-async function imageFor(call: ApiCall): Promise<FoundImage | typeof STORED_DIGEST | undefined> {
+async function imageFor(call: ApiCall): Promise<ImageChoice> {
   const { backend, engine, lookups } = call.context;
   const spec = await readRequest(call, serviceSpec);
   const [name = "", digest] = spec.taskTemplate.containerSpec.image.split("@");
@@ -61,15 +64,11 @@ async function imageFor(call: ApiCall): Promise<FoundImage | typeof STORED_DIGES
   const [snapshot, reference] = [backend.manager()?.store.view(), call.params["id"]];
   if (snapshot === undefined) return lookup?.found;
   const stored = reference === undefined ? undefined : findService(snapshot, reference);
-  // This manager's tag may be older than the version that runs.
+  if (lookup !== undefined) return choiceAfter(lookup, stored?.spec, spec);
   if (stored !== undefined && losesDigest(stored.spec, spec)) {
-    const hasFailed =
-      lookup?.hasFailed ??
-      (clientOf(call).omitsLookup && (await isLookupRefused(call, name, stored)));
+    const hasFailed = clientOf(call).omitsLookup && (await isLookupRefused(call, name, stored));
     return hasFailed ? STORED_DIGEST : undefined;
   }
-  if (lookup?.isPulled && stored !== undefined && pullsTag(stored.spec, spec)) return undefined;
-  if (lookup !== undefined) return lookup.found;
   const kind = pinWithoutLookup(call, stored?.spec, spec);
   if (kind === undefined) return undefined;
   const path = `/images/${encodeURIComponent(name)}/json`;
@@ -80,6 +79,32 @@ async function imageFor(call: ApiCall): Promise<FoundImage | typeof STORED_DIGES
   // Other nodes can get such an image where this one got it.
   if (isFromRegistry(decodeImage(jsonOf(answer)))) return undefined;
   return { ...local, image: { ...local.image, isSpare: true } };
+}
+
+function choiceAfter(
+  lookup: Lookup,
+  stored: ServiceSpec | undefined,
+  spec: ServiceSpec,
+): ImageChoice {
+  if (stored === undefined) return lookup.found;
+  // This manager's tag may be older than the version that runs.
+  if (losesDigest(stored, spec)) return lookup.hasFailed ? STORED_DIGEST : undefined;
+  return lookup.isPulled && pullsTag(stored, spec) ? undefined : lookup.found;
+}
+
+/** The choice that `docker stack deploy` would get now. It looks each image up, so a spec without a digest shows a failure. */
+export async function choiceOfDeploy(
+  { context, signal }: ApiCall,
+  stored: ServiceSpec | undefined,
+  spec: ServiceSpec,
+): Promise<ImageChoice> {
+  const [name = "", digest] = spec.taskTemplate.containerSpec.image.split("@");
+  // No write follows the CLI's lookup. It must not count for somebody's `docker service scale`.
+  context.lookups.take(name);
+  if (digest !== undefined) return undefined;
+  const path = `/images/${encodeURIComponent(name)}/json`;
+  const here = await context.engine.askIfRunning("GET", path, signal);
+  return choiceAfter(lookupWith(here, true), stored, spec);
 }
 
 /** `cli` is the major version of Docker's CLI, and NaN for other clients. */
@@ -146,12 +171,11 @@ function pullsTag(stored: ServiceSpec, spec: ServiceSpec): boolean {
 
 /** After a failed lookup, the spec keeps what the last successful one has found: the digest and its platforms. */
 export function withStoredDigest(
-  { request }: ApiCall,
+  choice: ImageChoice,
   stored: ServiceSpec,
   spec: ServiceSpec,
 ): { readonly spec: ServiceSpec; readonly warnings: readonly string[] } {
-  if (request.headers[IMAGE_HEADER] !== JSON.stringify(STORED_DIGEST) || !losesDigest(stored, spec))
-    return { spec, warnings: [] };
+  if (choice !== STORED_DIGEST || !losesDigest(stored, spec)) return { spec, warnings: [] };
   const { image } = stored.taskTemplate.containerSpec;
   const platforms = stored.taskTemplate.placement?.platforms;
   const taskTemplate = {
@@ -172,6 +196,11 @@ export function attachedImage({ request }: ApiCall): FoundImage | undefined {
   const header = request.headers[IMAGE_HEADER];
   const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), foundImage), header);
   return parsed.success ? parsed.output : undefined;
+}
+
+export function attachedChoice(call: ApiCall): ImageChoice {
+  const keepsDigest = call.request.headers[IMAGE_HEADER] === JSON.stringify(STORED_DIGEST);
+  return keepsDigest ? STORED_DIGEST : attachedImage(call);
 }
 
 export function withPin(spec: ServiceSpec, pinnedImage: PinnedImage | undefined): ServiceSpec {

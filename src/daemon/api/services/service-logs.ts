@@ -1,9 +1,10 @@
-/** `/services/{id}/logs` and `/tasks/{id}/logs`: log lines of the tasks, from all nodes. */
+/** `/services/{id}/logs`, `/tasks/{id}/logs` and `/weft/logs`: log lines of the tasks, from all nodes. */
 import { once } from "node:events";
 import type { ServerResponse } from "node:http";
 import { defined } from "../../../base/data/defined.ts";
 import { SystemError, WeftError } from "../../../base/errors.ts";
 import { newID } from "../../../base/ids.ts";
+import { nodeName, slotName } from "../../../manager/causes/words.ts";
 import { findService, findTask } from "../../../manager/store/queries/finders.ts";
 import type { StoreEvent } from "../../../manager/store/store.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
@@ -14,6 +15,7 @@ import { type Answer, type ApiCall, boolParam, param } from "../request/call.ts"
 import { knowsVersion } from "../request/client-version.ts";
 import { rpcError } from "../request/errors.ts";
 import { requireLeader } from "../request/manager.ts";
+import { servicesNamed, standsFor } from "../weft/reports/why-scope.ts";
 
 type LogOptions = Omit<LogSubscription, "id" | "taskIDs">;
 
@@ -40,22 +42,56 @@ export function taskLogs(call: ApiCall): Promise<Answer> {
   return new LogStream(call, manager, options, isTty).run([task], () => false);
 }
 
+/** One stream for any number of services, because each further one would need a connection of its own. */
+export function namedLogs(call: ApiCall): Promise<Answer> {
+  const options = readOptions(call.query);
+  const manager = requireLeader(call.context);
+  const snapshot = manager.store.view();
+  const names = call.query.getAll("name");
+  const services = new Set(names.flatMap((name) => servicesNamed(snapshot, name)));
+  const tasks = [...services].flatMap(({ id }) => snapshot.tasksOfService(id)).filter(isPlaced);
+  const later = (task: Task) => {
+    const service = manager.store.view().get("service", task.serviceID);
+    if (service === undefined || !isPlaced(task)) return false;
+    const isKnown = [...services].some(({ id }) => id === service.id);
+    return isKnown || names.some((name) => standsFor(name, service));
+  };
+  const sourceOf = (task: Task) => {
+    const node = manager.store.view().get("node", task.nodeID ?? "");
+    const name = `${slotName(task)}@${node === undefined ? task.nodeID : nodeName(node)}`;
+    return `${task.id} ${name.replaceAll(/\s/g, "_")}`;
+  };
+  return new LogStream(call, manager, options, false, sourceOf).run(tasks, later);
+}
+
 /** The log stream of one client. When it follows a service, new tasks are added. */
 class LogStream {
   readonly #call: ApiCall;
   readonly #manager: ManagerBackend;
   readonly #options: LogOptions;
   readonly #isTty: boolean;
-  /** The tasks in the stream, with their services. The CLI looks up each line's task, which may be removed by then. */
-  readonly #services = new Map<string, string>();
+  /** Names a task before each of its lines, in the place of Docker's details. */
+  readonly #sourceOf: ((task: Task) => string) | undefined;
+  /** The tasks in the stream. The CLI looks up each line's task, which may be removed by then. */
+  readonly #tasks = new Map<
+    string,
+    { readonly serviceID: string; readonly source: string | undefined }
+  >();
   /** Writes one batch after the other, so that only one waits for a slow client. */
   #writing: Promise<void> = Promise.resolve();
 
-  constructor(call: ApiCall, manager: ManagerBackend, options: LogOptions, isTty: boolean) {
+  constructor(
+    call: ApiCall,
+    manager: ManagerBackend,
+    options: LogOptions,
+    isTty: boolean,
+    sourceOf?: (task: Task) => string,
+  ) {
     this.#call = call;
     this.#manager = manager;
     this.#options = options;
     this.#isTty = isTty;
+    this.#sourceOf = sourceOf;
   }
 
   async run(tasks: readonly Task[], later: (task: Task) => boolean): Promise<Answer> {
@@ -96,9 +132,10 @@ class LogStream {
   }
 
   async #read(tasks: readonly Task[], options: LogOptions): Promise<void> {
-    const fresh = tasks.filter(({ id }) => !this.#services.has(id));
+    const fresh = tasks.filter(({ id }) => !this.#tasks.has(id));
     if (fresh.length === 0) return;
-    for (const { id, serviceID } of fresh) this.#services.set(id, serviceID);
+    for (const task of fresh)
+      this.#tasks.set(task.id, { serviceID: task.serviceID, source: this.#sourceOf?.(task) });
     const taskIDs = fresh.map(({ id }) => id);
     const subscription = { ...options, id: newID<string>(), taskIDs };
     for await (const messages of this.#manager.logs(subscription, this.#call.signal)) {
@@ -128,7 +165,8 @@ class LogStream {
 
   /** The log driver's details, and those from which the CLI reads the task and the node. */
   #details({ nodeID, taskID, details }: TaskLogMessage): string {
-    const serviceID = this.#services.get(taskID) ?? "";
+    const { serviceID = "", source } = this.#tasks.get(taskID) ?? {};
+    if (source !== undefined) return source;
     // IDs have no character that needs escaping.
     const own = `com.docker.swarm.node.id=${nodeID},com.docker.swarm.service.id=${serviceID},com.docker.swarm.task.id=${taskID}`;
     return details === undefined ? own : `${details},${own}`;

@@ -43,7 +43,7 @@ import { requireManager } from "../request/manager.ts";
 import { knowsClusterVolumes } from "../volumes/volumes.ts";
 import { canaryWarnings } from "./canary-writes.ts";
 import { hostNetworkWarnings, withTaskNetworks } from "./host-network.ts";
-import { attachedImage, withPin, withStoredDigest } from "./image-pins.ts";
+import { attachedChoice, attachedImage, withPin, withStoredDigest } from "./image-pins.ts";
 import { editMark, replicaWarnings } from "./kept-replicas.ts";
 import { oldEngineWarnings, refuseIgnoredRestrictions } from "./old-engines.ts";
 import { inventName, isNamedLike } from "./service-names.ts";
@@ -89,8 +89,7 @@ export function inspectService(call: ApiCall): Answer {
 export async function postService(call: ApiCall): Promise<Answer> {
   const given = await readSpec(call);
   checkMountTypes(call, given);
-  refuseNewProblems(serviceLabelProblems(given));
-  if (lacksMemoryLimit(given)) throw new InvalidParameterError(NO_MEMORY_LIMIT);
+  checkNewSpec(given);
   const { store } = requireManager(call.context);
   const nodes = store.view().list("node");
   refuseIgnoredRestrictions(given, nodes);
@@ -113,6 +112,12 @@ export async function postService(call: ApiCall): Promise<Answer> {
   return { status: 201, body: { ID: id, ...present({ Warnings: warnings }) } };
 }
 
+/** The checks that only a new service has to pass. */
+export function checkNewSpec(spec: ServiceSpec): void {
+  refuseNewProblems(serviceLabelProblems(spec));
+  if (lacksMemoryLimit(spec)) throw new InvalidParameterError(NO_MEMORY_LIMIT);
+}
+
 export async function postServiceUpdate(call: ApiCall): Promise<Answer> {
   const spec = await readSpec(call);
   checkMountTypes(call, spec);
@@ -129,7 +134,7 @@ export async function postServiceUpdate(call: ApiCall): Promise<Answer> {
   const isDeploy = (await readRequest(call, editMark)).task?.runtime === undefined;
   const ofUpdate = await store.update((tx) => {
     const before = findService(tx, reference);
-    const kept = withStoredDigest(call, before.spec, spec);
+    const kept = withStoredDigest(attachedChoice(call), before.spec, spec);
     if (rollback) rollBackService(tx, update);
     else
       updateService(tx, { ...update, spec: kept.spec, isDeploy, foundImage: attachedImage(call) });
@@ -157,11 +162,19 @@ export async function postServiceUpdate(call: ApiCall): Promise<Answer> {
 }
 
 async function readSpec(call: ApiCall): Promise<ServiceSpec> {
-  return withStoredLabels(withTaskNetworks(await readRequest(call, serviceSpec)));
+  return inStoredForm(await readRequest(call, serviceSpec));
+}
+
+export function inStoredForm(spec: ServiceSpec): ServiceSpec {
+  return withStoredLabels(withTaskNetworks(spec));
 }
 
 /** Refuses wrong labels that the update adds. A client that rolls back by itself sends the previous spec. */
-function refuseAddedProblems(snapshot: Snapshot, reference: string, spec: ServiceSpec): void {
+export function refuseAddedProblems(
+  snapshot: Snapshot,
+  reference: string,
+  spec: ServiceSpec,
+): void {
   const problems = serviceLabelProblems(spec);
   if (problems.length === 0) return;
   const { spec: stored, previousSpec = stored } = findService(snapshot, reference);

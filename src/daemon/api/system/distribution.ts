@@ -2,10 +2,7 @@
  * `/distribution/IMAGE/json`: the registry's description of an image. Docker's CLI reads the digest here before it
  * creates a service, and continues without one after an error.
  */
-import { decodeImage } from "../../../shared/docker/engine-objects.ts";
-import { isFromRegistry } from "../../../shared/protocol/image-identity.ts";
-import { jsonOf } from "../engine/engine-proxy.ts";
-import { foundIn } from "../engine/image-lookups.ts";
+import { lookupWith } from "../engine/image-lookups.ts";
 import { type Answer, type ApiCall, param, passOn } from "../request/call.ts";
 
 /** The registry has as long as the Engine waits. After an earlier error, a deploy would keep its old image. */
@@ -13,10 +10,6 @@ export async function inspectDistribution(call: ApiCall): Promise<Answer> {
   const { engine, lookups } = call.context;
   const here = await engine.get(call.url.replace("/distribution/", "/images/"), call.signal);
   await passOn(call);
-  lookups.note(param(call, "image"), {
-    hasFailed: call.response.statusCode !== 200,
-    found: here.status === 200 ? foundIn(here) : undefined,
-    isPulled: here.status === 200 && isFromRegistry(decodeImage(jsonOf(here))),
-  });
+  lookups.note(param(call, "image"), lookupWith(here, call.response.statusCode !== 200));
   return undefined;
 }

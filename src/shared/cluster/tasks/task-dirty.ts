@@ -58,7 +58,7 @@ const differenceFrom = onceForEach(({ placement: wantedPlacement, ...rest }: Tas
  * Specs that differ only in their form must not restart tasks. Docker's CLI lists secrets and configs in random order. A
  * default may be written or left out.
  */
-function inOneForm(spec: Omit<TaskSpec, "placement">): Omit<TaskSpec, "placement"> {
+export function inOneForm(spec: Omit<TaskSpec, "placement">): Omit<TaskSpec, "placement"> {
   const { secrets = [], configs = [], mounts = [], ...container } = spec.containerSpec;
   const containerSpec = {
     ...container,

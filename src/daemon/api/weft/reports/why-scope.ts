@@ -27,7 +27,7 @@ export function scopeOf(snapshot: Snapshot, query: URLSearchParams): Scope {
 function named(snapshot: Snapshot, name: string): Scope {
   const isNamed = (other: string | undefined) => other?.toLowerCase() === name.toLowerCase();
   const [allServices, allNodes] = [snapshot.list("service"), snapshot.list("node")];
-  const services = allServices.filter(({ spec }) => isNamed(spec.name) || isNamed(stackOf(spec)));
+  const services = allServices.filter((service) => standsFor(name, service));
   if (services.length > 0) return { services, nodes: [] };
   const nodes = allNodes.filter(({ id, spec, description }) =>
     [id, spec.name, description?.hostname].some(isNamed),
@@ -38,6 +38,18 @@ function named(snapshot: Snapshot, name: string): Scope {
     ...allNodes.map(nodeName),
   ];
   return { services: [findSuggestedService(snapshot, name, others)], nodes: [] };
+}
+
+/** Whether the name is that of the service or of its stack. */
+export function standsFor(name: string, { spec }: Service): boolean {
+  return [spec.name, stackOf(spec)].some((own) => own?.toLowerCase() === name.toLowerCase());
+}
+
+/** The services that a name stands for in `weft why`. A node's name is refused. */
+export function servicesNamed(snapshot: Snapshot, name: string): readonly Service[] {
+  const { services } = named(snapshot, name);
+  if (services.length === 0) throw new NotFoundError(`${name} is a node: name a stack or service`);
+  return services;
 }
 
 /** As `findService`. The error for an unknown name suggests the nearest one, also among the given nodes and stacks. */

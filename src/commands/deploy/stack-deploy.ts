@@ -1,0 +1,77 @@
+/** Runs `docker stack deploy`: first as a rehearsal that changes nothing, then for real. */
+import { join } from "node:path";
+import { runProgram } from "../../base/process/program.ts";
+import { dockerCliVersion } from "../compose/compose-program.ts";
+import { startCliProxy, type Writes } from "./cli-proxy.ts";
+
+export interface Workplace {
+  /** With it, Docker's CLI reaches the cluster. DOCKER_HOST is a socket of this machine. */
+  readonly environment: NodeJS.ProcessEnv;
+  /** It is private, and ends with the process. */
+  readonly directory: string;
+  /** Ends the programs that run. */
+  readonly signal: AbortSignal;
+}
+
+export interface Stack {
+  readonly name: string;
+  readonly files: readonly string[];
+  /** The content of the file `-`. */
+  readonly input: string;
+  /** The services whose images the deploy builds, by their names in the cluster. */
+  readonly built: ReadonlySet<string>;
+}
+
+export interface CliRun {
+  readonly hasFailed: boolean;
+  /** Its warnings and its error. */
+  readonly messages: string;
+}
+
+/** The CLI is ended after this time. It asks a registry for each image. */
+const DEADLINE_MS = 30 * 60_000;
+/** From this version on, the CLI prints a hint unless it gets --detach. */
+const FIRST_CLI_WITH_DETACH = 26;
+/** The CLI's warning is false here: the manager pins the image that it has, and `weft why` names a missing one. */
+const DIGEST_WARNING =
+  /^image \S+ could not be accessed on a registry[^]*?versions of the image\.\n*/gm;
+
+export async function rehearse(
+  stack: Stack,
+  workplace: Workplace,
+): Promise<CliRun & { readonly writes: Writes }> {
+  const writes: Writes = { networks: [], secrets: [], configs: [], services: [] };
+  return { ...(await run(stack, workplace, [], writes)), writes };
+}
+
+export function deployStack(stack: Stack, workplace: Workplace, prunes: boolean): Promise<CliRun> {
+  return run(stack, workplace, prunes ? ["--prune"] : []);
+}
+
+async function run(
+  { name, files, input, built }: Stack,
+  { environment, directory, signal }: Workplace,
+  flags: readonly string[],
+  heldBack?: Writes,
+): Promise<CliRun> {
+  const socketPath = join(directory, "cli.sock");
+  await using _proxy = await startCliProxy({
+    socketPath,
+    daemonSocketPath: (environment["DOCKER_HOST"] ?? "").slice("unix://".length),
+    heldBack,
+    needsLogin: (service) => !built.has(service),
+  });
+  const args = [
+    ...["stack", "deploy", "--with-registry-auth", ...flags],
+    ...((await dockerCliVersion()) >= FIRST_CLI_WITH_DETACH ? ["--detach=true"] : []),
+    ...files.map((file) => `--compose-file=${file}`),
+    ...["--", name],
+  ];
+  const { status, stderr } = await runProgram("docker", args, {
+    input,
+    environment: { ...environment, DOCKER_HOST: `unix://${socketPath}` },
+    deadlineMs: DEADLINE_MS,
+    signal,
+  });
+  return { hasFailed: status !== 0, messages: stderr.replaceAll(DIGEST_WARNING, "").trim() };
+}
