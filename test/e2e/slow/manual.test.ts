@@ -105,6 +105,11 @@ describe("the manual", { skip }, () => {
     await setOthers("active");
   });
 
+  it("shows the README's deploy", async () => {
+    await new Guide("../README.md", swarm.lab, { env: withIssuer.env ?? {} }).finish();
+    await swarm.remove("hello_web");
+  });
+
   it("publishes and restricts ports", () =>
     new Guide("guides/routing-mesh.md", swarm.lab).finish());
 
@@ -296,7 +301,8 @@ async function startNamesAndIssuer(swarm: Swarm): Promise<GuideOptions> {
     port: 14_000,
     resolver: `${client.ip}:53`,
   });
-  writeFileSync(swarm.manager.path("/run/issuer.pem"), issuer.roots);
+  for (const machine of [client, swarm.manager])
+    writeFileSync(machine.path("/run/issuer.pem"), issuer.roots);
   return {
     replace: { "--agree": `--agree --directory ${issuer.directory} --ca /run/issuer.pem` },
     env: { CURL_CA_BUNDLE: issuer.issuedRoot },
