@@ -9,7 +9,10 @@ import { heartbeatTiming } from "./manager/dispatcher/nodes/heartbeat.ts";
 const ROOT = join(import.meta.dirname, "..");
 const read = (file: string) => readFileSync(join(ROOT, file), "utf8");
 
-const FILES = ["src/{manager,node,shared}/**/*.ts", "test/sim/cluster/checks/limits.ts"];
+const FILES = [
+  "src/{manager,node,shared}/**/*.ts",
+  "test/sim/cluster/checks/{limits,short-silences}.ts",
+];
 const DEFINITIONS = globSync(FILES, { cwd: ROOT })
   .filter((file) => !file.endsWith(".test.ts"))
   .flatMap((file) => [...read(file).matchAll(/^(?:export )?const ([A-Z_]+) = (.*);$/gm)]);
