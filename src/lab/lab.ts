@@ -35,6 +35,8 @@ export interface LabInit {
   readonly including?: readonly string[];
   /** Whether each host has a user namespace, as an unprivileged LXC container does. */
   readonly isUnprivileged?: boolean;
+  /** Whether the hosts' disks can be slowed (slow-disk.ts). */
+  readonly canSlowDisk?: boolean;
   /** Whether each host's Docker Engine is started; true by default. */
   readonly engine?: boolean;
   /** The images to load into each Engine (images.ts); none by default. */
@@ -187,11 +189,11 @@ function makeMachines(directories: LabDirectories, lan: Lan, init: MachinesInit)
   return {
     hosts: hosts.map((host, at) => {
       const root = init.roots[at % init.roots.length];
-      const { isFresh: isIsolated, isUnprivileged } = init;
+      const { isFresh: isIsolated, isUnprivileged, canSlowDisk } = init;
       const newEngine =
         root === undefined ? init.newEngines[at % init.newEngines.length] : undefined;
       const machine = machineInit(host, newEngine !== undefined);
-      return new Host({ ...machine, root, newEngine, isIsolated, isUnprivileged });
+      return new Host({ ...machine, root, newEngine, isIsolated, isUnprivileged, canSlowDisk });
     }),
     clients: clients.map((client) => new Machine(machineInit(client))),
   };

@@ -3,7 +3,7 @@
  * with an Engine and a Weft daemon (host.ts).
  */
 
-import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { ConflictError } from "../base/errors.ts";
 import { isOfIPv6 } from "../base/net/ip-address.ts";
@@ -14,6 +14,7 @@ import { Namespaces } from "./namespaces.ts";
 import type { Place, SpawnOptions } from "./place.ts";
 import { type RunOptions, type RunResult, run, runOk, Service } from "./process.ts";
 import { markOf } from "./process-mark.ts";
+import { SYNC_DELAY_FILE, withDelayedSyncs } from "./slow-disk.ts";
 import { traced } from "./trace.ts";
 
 export interface MachineInit {
@@ -35,6 +36,8 @@ export interface MachineInit {
   readonly isIsolated?: boolean | undefined;
   /** Whether the machine has a user namespace, as an unprivileged LXC container does. */
   readonly isUnprivileged?: boolean | undefined;
+  /** Whether `slowDisk` works. Each sync of a spawned program then passes another process. */
+  readonly canSlowDisk?: boolean | undefined;
   /** Further files by their path under /etc, one directory deep at most. Every boot writes them. */
   readonly etc?: Readonly<Record<string, string>>;
 }
@@ -123,7 +126,8 @@ export class Machine implements Place {
     const name = options.name ?? `${(argv[0] ?? "").split("/").at(-1)}-${++this.#spawned}`;
     const logFile = this.logFile(name);
     const env = options.env ?? {};
-    return Service.start(this.namespaces.enter(argv), { logFile, env, forks: true });
+    const command = this.init.canSlowDisk === true ? withDelayedSyncs(argv) : argv;
+    return Service.start(this.namespaces.enter(command), { logFile, env, forks: true });
   }
 
   logFile(name: string): string {
@@ -157,6 +161,15 @@ export class Machine implements Place {
   /** Drops this percentage of the machine's packets on the LAN. 0 ends this. */
   async loss(percent: number, options: { readonly direction?: LossDirection } = {}): Promise<void> {
     await this.init.lan.setLoss(this.name, percent, options.direction ?? "both");
+  }
+
+  /** Delays each sync of the machine's spawned programs by this time. 0 ends this. */
+  slowDisk(syncMs: number): void {
+    if (this.init.canSlowDisk !== true) throw new ConflictError("the lab lacks canSlowDisk");
+    // A reader must not find the file empty.
+    const file = this.path(SYNC_DELAY_FILE);
+    writeFileSync(`${file}.new`, String(syncMs));
+    renameSync(`${file}.new`, file);
   }
 
   /** Simulates a power loss. The machine leaves the LAN first, so that its programs cannot send a last packet. */
