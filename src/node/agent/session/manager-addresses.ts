@@ -49,6 +49,10 @@ export class ManagerAddresses {
     return this.#next;
   }
 
+  get withoutSessionMs(): number {
+    return this.#init.clock.monotonic() - this.#contactAt;
+  }
+
   /** A session has ended. */
   noteContact(): void {
     this.#contactAt = this.#init.clock.monotonic();
@@ -57,7 +61,7 @@ export class ManagerAddresses {
 
   /** At first the node tries only the last known addresses, because most managers are back soon. */
   tryAnother(): void {
-    const isSearching = this.#init.clock.monotonic() - this.#contactAt >= SEARCH_MS;
+    const isSearching = this.withoutSessionMs >= SEARCH_MS;
     this.#next = isSearching ? this.#continueSearch() : this.#successorIn(this.#known);
   }
 

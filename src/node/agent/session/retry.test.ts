@@ -77,3 +77,16 @@ it("spreads nodes that lose their manager together over the given time", () => {
   assert.ok(inFirstTenth < 200, `${inFirstTenth} of 1,000 nodes connect in the first 300 ms`);
   assert.ok(Math.max(...pauses) <= 2_100);
 });
+
+it("pauses briefly again during an election, but no shorter than a large cluster's spread", () => {
+  for (const [spreadMs, pauseMs] of [
+    [6, 100],
+    [2_000, 1_600],
+  ] as const) {
+    const { retry: tested } = retry();
+    for (let count = 0; count < 8; count++) tested.fail();
+    tested.cancel();
+    tested.expectLeader(spreadMs);
+    assert.equal(tested.fail(), pauseMs);
+  }
+});

@@ -45,6 +45,15 @@ export class SessionRetry {
     this.#failures = 0;
   }
 
+  /**
+   * The managers may be electing a leader, so the pauses start again. They stay as long as `spreadMs`, because many nodes'
+   * attempts would slow the election down.
+   */
+  expectLeader(spreadMs: number): void {
+    const doublings = Math.floor(Math.log2(Math.max(1, spreadMs / RETRY_MS_MIN)));
+    this.#failures = Math.min(this.#failures, doublings);
+  }
+
   /** Plans an attempt at a random moment within this time, because the gossip informs all nodes at once. */
   retrySoon(withinMs: number): void {
     this.#within(Math.min(withinMs, RETRY_MS_MAX) * this.#components.random.next());
