@@ -178,7 +178,18 @@ describe("tasks that end", () => {
     const tasks = [{}, { slot: 2, state: "rejected", status } as const];
     const { condition, problems, fix } = await examine(web({ replicas: 2 }), tasks);
     assert.deepEqual([condition, ...problems], ["failing", `the task cannot start: ${status.err}`]);
-    assert.match(fix, /image's name/);
+    assert.match(fix, /^Check the image's name/);
+  });
+
+  it("name the node's load before the image, if the pull has timed out", async () => {
+    for (const reason of ["net/http: TLS handshake timeout", "the download makes no progress"]) {
+      const status = {
+        err: `No such image: nginx (${reason})`,
+        findings: { missing: "image" },
+      } as const;
+      const { fix } = await examine(web(), [{ state: "rejected", status }]);
+      assert.match(fix, /load, disk and network first.*image's name/);
+    }
   });
 
   it("name the restart policy that gave up", async () => {

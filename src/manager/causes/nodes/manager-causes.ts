@@ -11,7 +11,7 @@ export function unreachableManager(node: Node): readonly Cause[] {
   const name = nodeName(node);
   const fix =
     status.state === "ready"
-      ? `Run 'docker info' on ${name}. Unless it names another cause, stop weft there, run 'weft repair' and start it again.`
+      ? `Check the load, the disk and the network of ${name}. If they are well, run 'docker info' there, which names the fix.`
       : `If ${name} is gone for good, run ${command("docker", "node", "demote", id)} before you remove it.`;
   const problem = "this manager is unreachable, and does not count for the managers' majority";
   return [cause({ kind: "manager", severity: "warning", problem, fix, nodeIDs: [id] })];

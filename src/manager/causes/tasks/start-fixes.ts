@@ -23,6 +23,11 @@ const FIXES: readonly (readonly [RegExp, Fix])[] = [
     () =>
       `Make room on the node's disk. There, ${command("docker", "system", "df")} shows what Docker uses.`,
   ],
+  [
+    /^No such image: .*(?:handshake timeout|i\/o timeout|Timeout exceeded|deadline exceeded|makes no progress)/,
+    () =>
+      `The pull has timed out, so check the node's load, disk and network first. ${MISSING_FIXES.image}`,
+  ],
   [/no matching manifest for linux\/(\w+)/, platformFix],
   [
     /unable to find (user|group)/i,
