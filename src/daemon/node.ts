@@ -27,7 +27,6 @@ import { ManagerReader } from "./manager-reader.ts";
 import { processFamilies } from "./process-metrics.ts";
 
 export class WeftNode implements NodeBackend {
-  readonly electionMs: number | undefined;
   readonly #components: NodeComponents;
   readonly #dataDir: string;
   readonly life: NodeLife;
@@ -39,7 +38,6 @@ export class WeftNode implements NodeBackend {
   constructor(components: NodeComponents, init: NodeInit) {
     this.#components = components;
     this.#dataDir = init.dataDir;
-    this.electionMs = init.electionMs;
     this.life = new NodeLife(components, init);
   }
 
@@ -113,6 +111,10 @@ export class WeftNode implements NodeBackend {
   async caughtUp(revision: number): Promise<void> {
     // The change was made even if this manager's store has stopped or is behind. Its next reads then have a warning.
     await this.#running?.manager?.replicated?.caughtUp(revision).catch(() => {});
+  }
+
+  expectsLeader(): boolean {
+    return this.#running?.manager?.expectsLeader === true;
   }
 
   async askLeader(request: LeaderRequest): Promise<IncomingMessage> {

@@ -3,6 +3,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { setTimeout as pause } from "node:timers/promises";
 import type { Host } from "../../src/lab/host.ts";
 import { until } from "../../src/lab/until.ts";
+import { ELECTION_MS } from "../../src/manager/etcd/elections.ts";
 
 export interface Fault {
   readonly name: string;
@@ -12,8 +13,8 @@ export interface Fault {
 }
 
 /** The others notice the fault, and most faults last longer than an election. */
-const LASTS_MS = 4_000;
-const PAUSE_MS = 2_500;
+const LASTS_MS = 2 * ELECTION_MS + 1_000;
+const PAUSE_MS = 2 * ELECTION_MS;
 const LOSS_PERCENT = 40;
 
 /** The store moves to a file system of its own, with little more room than etcd needs, and back. */

@@ -13,8 +13,9 @@ import { get } from "../support/get.ts";
 import { allReachable, managerStatuses, managersAre } from "../support/manager-status.ts";
 import { configsAt, Writer, writeConfig } from "../support/writers.ts";
 
-/** Writes continue within 2.5 s after the leader is lost. Other tests use the same processors. */
-const GAP_MS_MAX = 20_000;
+/** A write that the lost leader has received waits 15 s for its answer. Other tests use the same processors. */
+const GAP_MS_MAX = 30_000;
+const SLOW_SYNC_MS = 2_000;
 const WRITTEN_BEFORE = 10;
 const WRITTEN_AFTER = 20;
 
@@ -23,7 +24,13 @@ describe("several managers", { skip: (await labUnavailable()) ?? false }, () => 
   /** Off between two of the tests. */
   let lost: Host;
   before(async () => {
-    lab = await Lab.create({ hosts: 3, clients: 0, images: ["busybox"], engines: "mixed" });
+    lab = await Lab.create({
+      hosts: 3,
+      clients: 0,
+      images: ["busybox"],
+      engines: "mixed",
+      canSlowDisk: true,
+    });
     await Promise.all(lab.hosts.map((host) => host.startDaemon()));
   });
   after(() => lab?.[Symbol.asyncDispose]());
@@ -102,6 +109,28 @@ describe("several managers", { skip: (await labUnavailable()) ?? false }, () => 
       [],
     );
     for (const host of lab.hosts) await hasAll(host, writers);
+  });
+
+  test("with slow disks on all managers, a write is slow and succeeds", async () => {
+    const [leader, names] = [
+      await leaderOf(lab.host(1)),
+      lab.hosts.map(({ name }) => `slow-${name}`),
+    ];
+    const follower = lab.hosts.find((host) => host !== leader) ?? assert.fail();
+    for (const host of lab.hosts) host.slowDisk(SLOW_SYNC_MS);
+    try {
+      const create = (host: Host) =>
+        host.dockerOk(["config", "create", `slow-${host.name}`, "-"], {
+          stdin: "x",
+          timeoutMs: 120_000,
+        });
+      await Promise.all(lab.hosts.map(create));
+      // A client reads its own change, as `docker service create` does.
+      await follower.dockerOk(["config", "inspect", `slow-${follower.name}`]);
+    } finally {
+      for (const host of lab.hosts) host.slowDisk(0);
+    }
+    for (const host of lab.hosts) await hasAll(host, [{ acknowledged: names }]);
   });
 
   test("faults of one manager lose no acknowledged write", async (context) => {
@@ -242,7 +271,7 @@ async function written(writers: readonly Writer[], count: number): Promise<void>
 }
 
 /** No acknowledged write is missing, and none is there twice. A follower lists a write a moment after its answer. */
-async function hasAll(host: Host, writers: readonly Writer[]): Promise<void> {
+async function hasAll(host: Host, writers: readonly Pick<Writer, "acknowledged">[]): Promise<void> {
   const acknowledged = new Set(writers.flatMap((writer) => writer.acknowledged));
   const whole = async () => {
     const names = await configsAt(host);

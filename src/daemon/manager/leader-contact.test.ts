@@ -10,6 +10,7 @@ function follower() {
   const replica = {
     leader: { nodeID: "a", addr: "a:2377" } as { nodeID: string; addr: string } | undefined,
     leaderlessMs: 0,
+    hasMajority: true,
     managers: { a: "a:2377", b: "b:2377", c: "c:2377" },
     isReachable: (nodeID: string) => nodeID !== "a",
     quietMs: (): number => 0,
@@ -34,7 +35,7 @@ test("a manager warns while the leader does not confirm its state", async () => 
 test("a read waits for an election, and then has the next leader's state", async () => {
   const { clock, replica, contact } = follower();
   const { refresh } = replica;
-  Object.assign(replica, { refresh: unanswered, quietMs: () => 500 });
+  Object.assign(replica, { refresh: unanswered, quietMs: () => 1_000 });
   const reading = contact.refreshAfterElection().then(() => contact.outdated);
   for (const next of [
     { leader: undefined },
@@ -47,9 +48,11 @@ test("a read waits for an election, and then has the next leader's state", async
   assert.equal(await reading, undefined);
 });
 
-test("without a quorum a read does not wait, and names the managers in reach", async () => {
-  const { replica, contact } = follower();
-  Object.assign(replica, { leader: undefined, leaderlessMs: 5_000 });
-  await contact.refreshAfterElection();
-  assert.deepEqual(contact.outdated?.withoutLeader, { reachable: ["b", "c"] });
-});
+for (const lost of [{ hasMajority: false }, { leaderlessMs: 10_000 }]) {
+  test(`with ${JSON.stringify(lost)} a read does not wait, and names the managers in reach`, async () => {
+    const { replica, contact } = follower();
+    Object.assign(replica, { leader: undefined, ...lost });
+    await contact.refreshAfterElection();
+    assert.deepEqual(contact.outdated?.withoutLeader, { reachable: ["b", "c"] });
+  });
+}

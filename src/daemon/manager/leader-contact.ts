@@ -13,7 +13,7 @@ const POLL_MS = 50;
 
 const CUT_OFF = {
   problem: "this manager reaches no leader, so its answers may be outdated",
-  fix: "run 'docker info' on the other managers, and start those that are off",
+  fix: "check the managers' load, disks and network. Then run 'docker info' on the others, and start those that are off",
 };
 const BEHIND = {
   problem: "the leader has not confirmed this manager's state, so its answers may be outdated",
@@ -22,7 +22,7 @@ const BEHIND = {
 
 export type Replica = Pick<
   ReplicatedStore,
-  "leader" | "leaderlessMs" | "managers" | "isReachable" | "quietMs" | "refresh"
+  "leader" | "leaderlessMs" | "hasMajority" | "managers" | "isReachable" | "quietMs" | "refresh"
 >;
 
 export interface LeaderContactInit {
@@ -74,7 +74,7 @@ export class LeaderContact {
 
   #mayBeElecting(limitMs: number): boolean {
     const replica = this.#init.replica();
-    if (replica === undefined) return false;
+    if (replica?.hasMajority !== true) return false;
     if (replica.leader === undefined) return replica.leaderlessMs < limitMs;
     return this.#isBehind && replica.quietMs(replica.leader.nodeID) > QUIET_MS;
   }

@@ -1,7 +1,7 @@
 /** Forwards a client's request to the leader. */
 import type { IncomingMessage } from "node:http";
 import type { TLSSocket } from "node:tls";
-import { ELECTION_MS, HEARTBEAT_MS } from "../../manager/etcd/elections.ts";
+import { QUIET_MS } from "../../manager/etcd/elections.ts";
 import {
   API_PROTOCOL,
   connectToManager,
@@ -14,15 +14,14 @@ import { NotLeaderError } from "../../shared/cluster/not-leader.ts";
 
 /** The interval at which the forwarding manager checks whether that leader still leads. */
 const POLL_MS = 50;
-/** A leader sends heartbeats. After this time without one, it gets no new request. */
-const SILENT_MS = 3 * HEARTBEAT_MS;
 /**
  * A former leader still answers earlier requests. It sends no heartbeats, only interim answers on the request's
- * connection. After this many polls without data there, it counts as lost. A pause of this daemon adds no polls.
+ * connection. Only its answer shows whether it has made the change, so the request outlasts a pause of that manager.
+ * After this many polls without data, the request fails. A pause of this daemon adds no polls.
  */
-const SILENT_POLLS = ELECTION_MS / POLL_MS;
-/** The same for a leader that was still there when the next one led. After a handover it is more likely busy than lost. */
-const HANDED_OVER_POLLS = 10_000 / POLL_MS;
+const SILENT_POLLS = 15_000 / POLL_MS;
+/** The time for a connection to a starved leader. The wait for a lost one ends earlier, with the election. */
+const CONNECT_MS = 10_000;
 
 export interface KnownLeader {
   readonly leader: { readonly nodeID: string; readonly addr: string } | undefined;
@@ -31,8 +30,8 @@ export interface KnownLeader {
 }
 
 /**
- * Rejects with NotLeaderError if the leader has certainly not received the request. If the leader is lost meanwhile,
- * the request fails at once.
+ * Rejects with NotLeaderError if the leader has certainly not received the request. If the leader is lost with the
+ * request, the result is unknown, and the request fails.
  */
 export async function sendToLeader(
   store: KnownLeader,
@@ -41,7 +40,7 @@ export async function sendToLeader(
 ): Promise<IncomingMessage> {
   const { leader } = store;
   if (leader === undefined) throw new NotLeaderError();
-  const isSilent = () => (store.replicated?.quietMs(leader.nodeID) ?? SILENT_MS) >= SILENT_MS;
+  const isSilent = () => (store.replicated?.quietMs(leader.nodeID) ?? QUIET_MS) >= QUIET_MS;
   // A connection to a lost host would only time out, after the others have elected a leader.
   if (isSilent()) throw new NotLeaderError();
   const connecting = connected(leader, certificates);
@@ -49,15 +48,12 @@ export async function sendToLeader(
   // Also ends a connection that opens later.
   lost.promise.catch(() => connecting.then((open) => open.destroy())).catch(() => {});
   let socket: TLSSocket | undefined;
-  let [bytesRead, silentPolls, pollsMax] = [0, 0, SILENT_POLLS];
+  let [bytesRead, silentPolls] = [0, 0];
   const watching = setInterval(() => {
     silentPolls = socket?.bytesRead === bytesRead ? silentPolls + 1 : 0;
     bytesRead = socket?.bytesRead ?? 0;
-    const present = store.leader;
-    if (present?.nodeID === leader.nodeID) return;
-    if (!isSilent()) {
-      if (present !== undefined) pollsMax = HANDED_OVER_POLLS;
-    } else if (socket === undefined || silentPolls >= pollsMax) lost.reject(new NotLeaderError());
+    if (store.leader?.nodeID === leader.nodeID || !isSilent()) return;
+    if (socket === undefined || silentPolls >= SILENT_POLLS) lost.reject(new NotLeaderError());
   }, POLL_MS);
   try {
     socket = await Promise.race([connecting, lost.promise]);
@@ -74,7 +70,7 @@ async function connected(
   certificates: Pick<NodeCertificates, "material">,
 ): Promise<TLSSocket> {
   try {
-    return await connectToManager(leader, API_PROTOCOL, certificates);
+    return await connectToManager(leader, API_PROTOCOL, certificates, CONNECT_MS);
   } catch (cause) {
     throw new NotLeaderError(undefined, { cause });
   }

@@ -55,7 +55,7 @@ const GROW_MS_MAX = JOIN_CALL_MS_MAX - 1_000;
 const COUNTED_POLL_MS = 50;
 /** A session with a lost leader has ended after this time. An open session then shows that the others have a leader. */
 const SESSION_LOST_MS = 5_000;
-const LEFT_OUT = `the other managers have a leader, but this one does not follow it. If that lasts, check that all managers reach each other at 2377/tcp. If they do, ${REPAIR_FIX}`;
+const LEFT_OUT = `the other managers have a leader, but this one does not follow it. Check the managers' load and disks, and that all reach each other at 2377/tcp. If that shows nothing and this lasts, ${REPAIR_FIX}`;
 
 export interface ManagerComponents {
   readonly clock: Clock;
@@ -265,6 +265,11 @@ export class ManagerRole implements Startable {
     return this.#isJoining ? NOT_OPEN : this.exclusion || NO_LEADER_MESSAGE;
   }
 
+  /** Whether a change can expect a leader: most managers are reachable, and the cluster has not continued without this one. */
+  get expectsLeader(): boolean {
+    return !this.isReplaced && this.#store.replicated?.hasMajority === true;
+  }
+
   /**
    * The cause and the fix if the cluster continues without this manager. Otherwise empty. It replaces Docker's text for a
    * lost quorum, which would lead users to `--force-new-cluster`.
@@ -472,6 +477,7 @@ export class ManagerRole implements Startable {
   async stop(): Promise<void> {
     this.#unsubscribe();
     this.#past.stop();
+    this.#store.replicated?.prepareStop();
     await stopAll([
       () => this.#certificateCheck.stop(),
       () => this.handOver(),

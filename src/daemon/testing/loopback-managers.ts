@@ -9,6 +9,7 @@ import { systemClock } from "../../base/clock.ts";
 import { silentLogger } from "../../base/logger.ts";
 import { until } from "../../lab/until.ts";
 import { theCluster } from "../../manager/ca/cluster-ca.ts";
+import { ELECTION_MS_MIN } from "../../manager/etcd/elections.ts";
 import { StoreBackendFile } from "../../manager/etcd/store-backend-file.ts";
 import { storeDirectory } from "../../manager/store/open-store.ts";
 import type { Transaction } from "../../manager/store/store.ts";
@@ -144,6 +145,8 @@ export class LoopbackManagers implements AsyncDisposable {
         certificates,
         dataDir,
         listenAddr: addr,
+        // These tests wait in real time.
+        electionMs: ELECTION_MS_MIN,
         etcdRunDir: `${dataDir}-run`,
       },
     );

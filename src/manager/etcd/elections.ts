@@ -5,8 +5,9 @@ import type { Count } from "../../base/metrics/metrics.ts";
 import { parseDuration } from "../../base/text/duration.ts";
 import type { ManagerWarning } from "../../shared/cluster/nodes/manager-warning.ts";
 
-/** The default and minimum time without a heartbeat before an election. Raft adds a random time of up to as much. */
-export const ELECTION_MS = 1_000;
+/** The default time without a heartbeat before an election. Raft adds a random time of up to as much. */
+export const ELECTION_MS = 4_000;
+export const ELECTION_MS_MIN = 1_000;
 /** Docker Swarm's timeout. */
 const ELECTION_MS_MAX = 10_000;
 /** So many elections within RECENT_MS are a problem. A manager sees fewer when five are upgraded in turn. */
@@ -16,9 +17,9 @@ const RECENT_MS = 3_600_000;
 /** Reads the value of `--election-timeout`. */
 export function parseElectionTimeout(text: string): number {
   const ms = parseDuration(text) ?? 0;
-  if (ms >= ELECTION_MS && ms <= ELECTION_MS_MAX) return Math.round(ms);
+  if (ms >= ELECTION_MS_MIN && ms <= ELECTION_MS_MAX) return Math.round(ms);
   throw new InvalidParameterError(
-    `--election-timeout must be a duration from ${ELECTION_MS / 1_000}s to ${ELECTION_MS_MAX / 1_000}s, not "${text}"`,
+    `--election-timeout must be a duration from ${ELECTION_MS_MIN / 1_000}s to ${ELECTION_MS_MAX / 1_000}s, not "${text}"`,
   );
 }
 
@@ -59,18 +60,23 @@ export class Elections {
   }
 }
 
+/** The leader sends this many heartbeats within an election timeout. They are a large part of an idle manager's cost. */
+const HEARTBEATS = 10;
+/** etcd demands five intervals in an election timeout. The first has partly passed, so five take ELECTION_MS_MIN on average. */
+const HEARTBEAT_MS_MIN = 220;
 /**
- * The interval of the heartbeats that the leader's etcd sends. They are a large part of an idle manager's cost, so the default
- * election timeout has only five intervals, which is etcd's minimum. The first interval has partly passed when a heartbeat
- * arrives. Five intervals therefore take ELECTION_MS on average.
+ * A manager does not know the leader's timeout, and its own may be the shortest, as in release 0.7.0. It may then begin an
+ * election after 880 ms, so two heartbeats have to fit into that time.
  */
-export const HEARTBEAT_MS = 220;
+export const HEARTBEAT_MS_MAX = 400;
 
 /** The leader may have failed after this time without data. */
-export const QUIET_MS = 2 * HEARTBEAT_MS;
+export const QUIET_MS = 2 * HEARTBEAT_MS_MAX;
 
 /** etcd counts its election timeout in whole heartbeat intervals, and would round it down. */
 export function timingOptions(electionMs = ELECTION_MS): readonly string[] {
-  const intervals = Math.ceil(electionMs / HEARTBEAT_MS);
-  return [`--heartbeat-interval=${HEARTBEAT_MS}`, `--election-timeout=${intervals * HEARTBEAT_MS}`];
+  const share = Math.ceil(electionMs / HEARTBEATS);
+  const heartbeatMs = Math.min(Math.max(share, HEARTBEAT_MS_MIN), HEARTBEAT_MS_MAX);
+  const intervals = Math.ceil(electionMs / heartbeatMs);
+  return [`--heartbeat-interval=${heartbeatMs}`, `--election-timeout=${intervals * heartbeatMs}`];
 }

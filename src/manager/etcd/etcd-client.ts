@@ -84,8 +84,9 @@ export class EtcdClient {
   txn(
     request: MessageInitShape<typeof TxnRequestSchema>,
     deadlineMs = DEADLINE_MS,
+    signal?: AbortSignal,
   ): Promise<TxnResponse> {
-    return this.#rpc.unary(KV.method.txn, create(TxnSchema, request), { deadlineMs });
+    return this.#rpc.unary(KV.method.txn, create(TxnSchema, request), { deadlineMs, signal });
   }
 
   /** Deletes the history of all members up to this etcd revision. Resolves when this member has done so. */
@@ -135,10 +136,9 @@ export class EtcdClient {
   }
 
   /** The cluster's members as this member knows them. With `isCurrent`, the quorum is asked. */
-  async members(isCurrent = false): Promise<readonly Member[]> {
+  async members(isCurrent = false, deadlineMs = DEADLINE_MS): Promise<readonly Member[]> {
     const request = create(MemberListRequestSchema, { linearizable: isCurrent });
-    const deadline = { deadlineMs: DEADLINE_MS };
-    return (await this.#rpc.unary(Cluster.method.memberList, request, deadline)).members;
+    return (await this.#rpc.unary(Cluster.method.memberList, request, { deadlineMs })).members;
   }
 
   /** Adds a member without a vote. */

@@ -8,8 +8,8 @@
  */
 import { randomBytes } from "node:crypto";
 import { type Clock, delay, systemClock } from "../../base/clock.ts";
-import { InvalidParameterError, messageOf, UnavailableError } from "../../base/errors.ts";
-import { NO_LEADER_MESSAGE, NotLeaderError } from "../../shared/cluster/not-leader.ts";
+import { InvalidParameterError } from "../../base/errors.ts";
+import { NotLeaderError } from "../../shared/cluster/not-leader.ts";
 import { batchesOf, jsonBytesOf, writtenObjects } from "../store/batches.ts";
 import {
   RevisionConflict,
@@ -22,10 +22,8 @@ import type { StoreSuccessor } from "../store/store-copy.ts";
 import { PLAIN_VALUES, type ValueCodec } from "../store/value-codec.ts";
 import { checksumOf, type StoreDigest } from "./digest.ts";
 import type { EtcdClient } from "./etcd-client.ts";
-import { EtcdFeed, type KnownHead } from "./etcd-feed.ts";
-import type { KeyValue, TxnResponse } from "./gen/etcd_pb.ts";
+import { EtcdFeed } from "./etcd-feed.ts";
 import {
-  bytesIn,
   HEAD_KEY,
   type Head,
   headOf,
@@ -43,21 +41,15 @@ import {
   secretOf,
   textOf,
 } from "./keys.ts";
+import { MajorityWait } from "./majority-wait.ts";
 import { pagesOf } from "./pages.ts";
-import { explained, type Quota } from "./quota.ts";
+import type { Quota } from "./quota.ts";
 import { reseal } from "./reseal.ts";
+import { type Sending, sendTransaction } from "./send-transaction.ts";
 
-/** The timeout of one attempt to commit. A commit without an answer is sent again. */
-const TRY_MS = 1_000;
-/** A large commit has more time, as on a link of 8 Mbit/s. Each repetition would make the next one slower. */
-const BYTES_PER_MS = 1_000;
 /** The objects of one transaction. With encryption and the rest of its commit, that stays below etcd's limit. */
 const TRANSACTION_BYTES_MAX = 32 * 1024 * 1024;
-const RETRY_MS = 20;
-/** The time limit for all attempts of a commit. Then the caller gets the error that most managers are unreachable. */
-const COMMIT_MS_MAX = 10_000;
-/** The same limit for a manager that has lost the leadership. */
-const DEPOSED_MS_MAX = 1_500;
+const WATCH_POLL_MS = 5;
 /** The time limit for one batch of a store that moves here. Then the move fails. */
 const COPY_MS_MAX = 30_000;
 
@@ -68,7 +60,8 @@ export interface EtcdDriverInit {
   readonly clock?: Clock;
   /** Whether only the leader may write, as in every cluster with several managers. */
   readonly isFenced: boolean;
-  readonly commitMsMax?: number;
+  /** Whether most managers are reachable. Without it, a write waits only for seconds. */
+  readonly hasMajority?: () => boolean;
   /** Called when the store cannot follow etcd and must be opened again. */
   readonly onStale?: (reason: string) => void;
   /** Encrypts the values. Without it they are stored in plain text. */
@@ -82,11 +75,8 @@ export class EtcdDriver implements StoreSuccessor {
   readonly #clock: Clock;
   readonly #codec: ValueCodec;
   readonly #feed: EtcdFeed;
-  /** The etcd revision that the watch has to deliver before the store repeats a refused commit. */
-  #mustSee = 0n;
   /** The etcd revision at which this manager became the leader. Undefined if it should not lead. */
   #leaderSince: bigint | undefined;
-  #isClosed = false;
 
   constructor(init: EtcdDriverInit) {
     this.#init = init;
@@ -177,83 +167,45 @@ export class EtcdDriver implements StoreSuccessor {
       put(HEAD_KEY, JSON.stringify(head)),
       ...operationsOf(transactions, this.#codec),
     ];
-    this.#feed.expect(token, transactions);
-    try {
-      const modRevision = await this.#write(operations, { known, head });
-      this.#feed.noteHead(head, modRevision);
-      this.#feed.consume(last.revision);
-    } catch (error) {
-      // After any other error the transaction may still have succeeded. The watch then delivers its events, as for
-      // another manager's transaction.
-      if (error instanceof RevisionConflict || error instanceof NotLeaderError) {
-        this.#feed.stopExpecting(token);
-      }
-      throw error;
-    }
-  }
-
-  /**
-   * Returns the etcd revision at which the operations were written. Throws RevisionConflict or NotLeaderError if they
-   * were certainly not written.
-   */
-  async #write(
-    operations: readonly Operation[],
-    { known, head }: { readonly known: KnownHead; readonly head: Head },
-  ): Promise<bigint> {
     const fence = this.#fenceNow();
-    const read = [HEAD_KEY, LEADER_KEY].map(
-      (key): Operation => ({ request: { case: "requestRange", value: { key } } }),
-    );
-    const request = {
-      compare: [
-        isUnchanged(HEAD_KEY, known.modRevision),
-        ...(fence === undefined ? [] : [isUnchanged(LEADER_KEY, fence)]),
-      ],
-      success: [...operations],
-      failure: read,
-    };
-    const { response, isRepeated } = await this.#send(request);
-    if (response.succeeded) return response.header?.revision ?? 0n;
-    const [present, leader] = [0, 1].map((at) => kvOf(response, at));
-    const presentMod = present?.modRevision ?? 0n;
-    if (isRepeated) {
-      // The first try may have succeeded, and others may have written since.
-      await this.#feed.untilSeen(presentMod);
-      const written = this.#feed.headAt(head.revision);
-      if (written?.token === head.token) return written.modRevision;
+    this.#feed.expect(token, transactions);
+    // If this rejects, the transaction may still succeed. The watch then delivers its events, as for another manager's.
+    const answered = await this.#send({
+      request: {
+        compare: [isUnchanged(HEAD_KEY, known.modRevision), ...comparisonsOf(fence)],
+        success: operations,
+      },
+      isDecided: () => this.#feed.newest > base || this.#hasLeaderAfter(fence),
+    });
+    const watched = this.#feed.headAt(head.revision);
+    const modRevision = answered ?? (watched?.token === token ? watched.modRevision : undefined);
+    if (modRevision === undefined) {
+      this.#feed.stopExpecting(token);
+      throw this.#hasLeaderAfter(fence) ? new NotLeaderError() : new RevisionConflict();
     }
-    if (fence !== undefined && leader?.modRevision !== fence) throw new NotLeaderError();
-    this.#mustSee = presentMod;
-    throw new RevisionConflict();
+    this.#feed.noteHead(head, modRevision);
+    this.#feed.consume(last.revision);
   }
 
-  /**
-   * Sends the transaction until etcd answers. A repetition is safe, because the comparisons let it succeed only once.
-   */
-  async #send(request: Parameters<EtcdClient["txn"]>[0]) {
-    let until = this.#clock.monotonic() + (this.#init.commitMsMax ?? COMMIT_MS_MAX);
-    const isLeader = this.#fence !== undefined;
-    const tryMs = TRY_MS + Math.floor(bytesIn(request.success ?? []) / BYTES_PER_MS);
-    for (let tries = 1; ; tries++) {
-      try {
-        return { response: await this.#client.txn(request, tryMs), isRepeated: tries > 1 };
-      } catch (error) {
-        if (!isUnanswered(error)) throw explained(error);
-        const now = this.#clock.monotonic();
-        // The control loops of a deposed manager stop only after their last write, so that write gets a shorter limit.
-        if (isLeader && this.#fence === undefined) until = Math.min(until, now + DEPOSED_MS_MAX);
-        if (this.#isClosed || now >= until) {
-          throw new UnavailableError(NO_LEADER_MESSAGE, { cause: error });
-        }
-        await delay(this.#clock, "etcd commit", RETRY_MS);
-      }
-    }
+  #send(sending: Pick<Sending, "request" | "isDecided">): Promise<bigint | undefined> {
+    const [client, clock] = [this.#client, this.#clock];
+    return sendTransaction({ ...sending, client, clock, wait: this.#majorityWait() });
+  }
+
+  /** A closed watch shows no result, so a write does not wait long for it. */
+  #majorityWait(): MajorityWait {
+    const { hasMajority } = this.#init;
+    return new MajorityWait(this.#clock, () => !this.#feed.isClosed && hasMajority?.() === true);
+  }
+
+  /** Whether the watch has delivered a leader that was written after this etcd revision. */
+  #hasLeaderAfter(modRevision: bigint | undefined): boolean {
+    return modRevision !== undefined && (this.#feed.leader?.modRevision ?? 0n) > modRevision;
   }
 
   /** The same revision as long as no other manager has become the leader. */
   get #fence(): bigint | undefined {
-    const isDeposed = (this.#feed.leader?.modRevision ?? 0n) > (this.#leaderSince ?? 0n);
-    return isDeposed ? undefined : this.#leaderSince;
+    return this.#hasLeaderAfter(this.#leaderSince) ? undefined : this.#leaderSince;
   }
 
   #fenceNow(): bigint | undefined {
@@ -264,19 +216,18 @@ export class EtcdDriver implements StoreSuccessor {
   // ---- leading ---------------------------------------------------------------------------------
 
   /** Makes this manager the leader. Resolves when the watch has delivered everything that earlier leaders wrote. */
-  async lead(deadlineMs = TRY_MS): Promise<void> {
-    const response = await this.#client.txn(
-      {
-        compare: [isUnchanged(LEADER_KEY, this.#feed.leader?.modRevision ?? 0n)],
-        success: [put(LEADER_KEY, this.#init.nodeID)],
-      },
-      deadlineMs,
-    );
-    if (!response.succeeded) throw new NotLeaderError("another manager leads the cluster");
-    const modRevision = response.header?.revision ?? 0n;
-    await this.#feed.untilSeen(modRevision);
-    if (this.#feed.leader?.modRevision !== modRevision) throw new NotLeaderError();
-    this.#leaderSince = modRevision;
+  async lead(): Promise<void> {
+    const { nodeID } = this.#init;
+    const before = this.#feed.leader?.modRevision ?? 0n;
+    const isDecided = () => this.#hasLeaderAfter(before);
+    const request = { compare: comparisonsOf(before), success: [put(LEADER_KEY, nodeID)] };
+    await this.#send({ request, isDecided });
+    for (const wait = this.#majorityWait(); !isDecided(); wait.check()) {
+      await delay(this.#clock, "etcd events", WATCH_POLL_MS);
+    }
+    const { leader } = this.#feed;
+    if (leader?.nodeID !== nodeID) throw new NotLeaderError("another manager leads the cluster");
+    this.#leaderSince = leader.modRevision;
   }
 
   /** Refuses all further writes of this manager. */
@@ -324,7 +275,6 @@ export class EtcdDriver implements StoreSuccessor {
   // ---- following -------------------------------------------------------------------------------
 
   async history(revision: Revision): Promise<readonly WrittenEvent[]> {
-    await this.#feed.untilSeen(this.#mustSee);
     this.#feed.consume(revision);
     return [...this.#feed.events];
   }
@@ -345,20 +295,18 @@ export class EtcdDriver implements StoreSuccessor {
 
   async writeSecret(name: string, value: string): Promise<void> {
     const fence = this.#fenceNow();
-    const { response } = await this.#send({
-      compare: fence === undefined ? [] : [isUnchanged(LEADER_KEY, fence)],
-      success: [putSecret(name, value, this.#codec)],
+    const isWritten = () => this.#feed.secrets.get(name) === value;
+    const answered = await this.#send({
+      request: { compare: comparisonsOf(fence), success: [putSecret(name, value, this.#codec)] },
+      isDecided: () => isWritten() || this.#hasLeaderAfter(fence),
     });
-    if (!response.succeeded) throw new NotLeaderError();
+    if (answered === undefined && !isWritten()) throw new NotLeaderError();
     this.#feed.noteSecrets([[name, value]]);
   }
 
   /** Encrypts all values with the current key. */
   async reseal(): Promise<void> {
-    await reseal(this.#client, this.#codec, () => {
-      const fence = this.#fenceNow();
-      return fence === undefined ? [] : [isUnchanged(LEADER_KEY, fence)];
-    });
+    await reseal(this.#client, this.#codec, () => comparisonsOf(this.#fenceNow()));
   }
 
   async dropFreePages(signal: AbortSignal): Promise<void> {
@@ -366,18 +314,11 @@ export class EtcdDriver implements StoreSuccessor {
   }
 
   async close(): Promise<void> {
-    this.#isClosed = true;
     this.#feed.close();
   }
 }
 
-/** Whether the result of a transaction is unknown, or etcd dropped it because its leader was about to change. */
-function isUnanswered(error: unknown): boolean {
-  return error instanceof UnavailableError || messageOf(error).includes("raft proposal dropped");
-}
-
-/** The result of a range in a transaction. */
-function kvOf({ responses }: TxnResponse, at: number): KeyValue | undefined {
-  const response = responses[at]?.response;
-  return response?.case === "responseRange" ? response.value.kvs[0] : undefined;
+/** Lets a transaction succeed only while `w/leader` is that of this etcd revision. */
+function comparisonsOf(fence: bigint | undefined) {
+  return fence === undefined ? [] : [isUnchanged(LEADER_KEY, fence)];
 }

@@ -3,7 +3,6 @@
  * not consumed yet.
  */
 import type { Clock } from "../../base/clock.ts";
-import { UnavailableError } from "../../base/errors.ts";
 import type { WrittenEvent } from "../store/driver.ts";
 import type { Revision, StoreEvent } from "../store/store.ts";
 import { MissingKeyError } from "../store/store-keys.ts";
@@ -14,8 +13,6 @@ import { ALL_KEYS, type Head, type Written, writtenIn } from "./keys.ts";
 
 /** Revisions on which the store may base a commit. */
 const HEADS_MAX = 1_000;
-/** The time limit for the watch to deliver events that etcd has already committed. */
-const EVENTS_MS_MAX = 5_000;
 const WATCH_AGAIN_MS = 50;
 
 export interface EtcdFeedInit {
@@ -52,9 +49,8 @@ export class EtcdFeed {
   #consumed: Revision = 0;
   /** The events after that. */
   #events: WrittenEvent[] = [];
-  /** The newest etcd revision that the watch has delivered. `#waiting` has the calls that wait for a later one. */
+  /** The newest etcd revision that the watch has delivered. */
   #seen = 0n;
-  #waiting = new Set<{ readonly until: bigint; readonly resolve: () => void }>();
   #leader: KnownLeader | undefined;
   #stream: WatchStream | undefined;
   #isClosed = false;
@@ -71,6 +67,10 @@ export class EtcdFeed {
   /** Undefined until the cluster has had a leader. */
   get leader(): KnownLeader | undefined {
     return this.#leader;
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed;
   }
 
   get secrets(): ReadonlyMap<string, string> {
@@ -100,7 +100,6 @@ export class EtcdFeed {
     const stream = this.#stream;
     this.#stream = undefined;
     stream?.cancel();
-    for (const { resolve } of this.#waiting) resolve();
   }
 
   /** Calls back when there are new events. */
@@ -142,19 +141,6 @@ export class EtcdFeed {
 
   noteSecrets(secrets: Iterable<readonly [name: string, value: string]>): void {
     for (const [name, value] of secrets) this.#secrets.set(name, value);
-  }
-
-  /** Resolves when the watch has delivered everything up to this etcd revision. */
-  async untilSeen(modRevision: bigint): Promise<void> {
-    if (this.#seen >= modRevision) return;
-    const { promise, resolve } = Promise.withResolvers<void>();
-    const waiting = { until: modRevision, resolve };
-    this.#waiting.add(waiting);
-    const timer = this.#init.clock.timer("etcd events", EVENTS_MS_MAX, resolve);
-    await promise;
-    timer.cancel();
-    this.#waiting.delete(waiting);
-    if (this.#seen < modRevision) throw new UnavailableError("etcd delivers no events");
   }
 
   #follow(): void {
@@ -213,7 +199,6 @@ export class EtcdFeed {
     }
     if (leader !== undefined) this.noteLeader(leader, modRevision);
     this.#seen = modRevision;
-    for (const waiting of this.#waiting) if (waiting.until <= modRevision) waiting.resolve();
     if (this.newest > this.#consumed) for (const listener of this.#listeners) listener();
   }
 }

@@ -55,15 +55,6 @@ export function put(key: Uint8Array | string, value: string): Operation {
   return { request: { case: "requestPut", value: { key: bytes, value: bytesOf(value) } } };
 }
 
-/** The size of the values that these operations write. */
-export function bytesIn(operations: readonly Operation[]): number {
-  return operations.reduce(
-    (sum, { request }) =>
-      sum + (request?.case === "requestPut" ? (request.value.value?.length ?? 0) : 0),
-    0,
-  );
-}
-
 export function putSecret(name: string, value: string, codec: ValueCodec): Operation {
   const key = `${SECRET_PREFIX}${name}`;
   return put(key, codec.seal(value, key));

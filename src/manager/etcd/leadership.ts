@@ -10,6 +10,7 @@ import type { Logger } from "../../base/logger.ts";
 import { ELECTION_MS, QUIET_MS } from "./elections.ts";
 import type { EtcdClient } from "./etcd-client.ts";
 import type { EtcdDriver } from "./etcd-driver.ts";
+import type { StatusResponse } from "./gen/etcd_pb.ts";
 
 /** The interval at which a manager asks its etcd for the leader. */
 const POLL_MS = 1_000;
@@ -17,9 +18,10 @@ const POLL_MS = 1_000;
 const ALERT_POLL_MS = 50;
 /** The shorter interval continues for this time after the last sign of a failure, because the leader may return. */
 const ALERT_MS = 2_000;
-/** The interval at which a manager looks for such a sign. QUIET_MS and this time end before an election can begin. */
+/** The interval at which a manager looks for such a sign. */
 const WATCH_MS = 250;
-const STATUS_MS = 500;
+/** The time for an answer of etcd, which a starved host delays. */
+const STATUS_MS = 2_000;
 /**
  * The time that a leader continues while its etcd does not answer. On a busy host etcd may only be slow. This is safe,
  * because every write checks the leadership. A longer election timeout replaces it.
@@ -143,10 +145,14 @@ export class Leadership implements Startable {
     const { nodeID, driver, log, mayLead, onGained, electionMs = ELECTION_MS } = this.#init;
     try {
       const isFirst = await this.#hasRaftLeadership();
+      if (isFirst === undefined) {
+        if (driver.leader !== nodeID) await this.#lose();
+        return;
+      }
       if (isFirst === this.#isLeading && (!isFirst || driver.leader === nodeID)) return;
       await this.#lose();
       if (!isFirst || !(await mayLead()) || this.#stopped) return;
-      await driver.lead(electionMs);
+      await driver.lead();
       this.#isLeading = true;
       log.info("this manager leads the cluster");
       await onGained();
@@ -159,19 +165,39 @@ export class Leadership implements Startable {
     }
   }
 
-  async #hasRaftLeadership(): Promise<boolean> {
-    const { client, clock, onTerm, isRemoved } = this.#init;
+  /** Undefined while etcd waits for its disk. */
+  async #hasRaftLeadership(): Promise<boolean | undefined> {
+    const { clock, onTerm, isRemoved } = this.#init;
     // A removed member runs for another second, and panics if it is asked for its status.
     if (await isRemoved()) return false;
-    const { leader, header, raftTerm } = await client.status(STATUS_MS).catch((cause: unknown) => {
-      throw new StatusError(messageOf(cause), { cause });
-    });
+    const status = await this.#status();
     this.#answeredAt = clock.monotonic();
+    if (status === undefined) {
+      if (!this.#isLeaderless) this.#leaderSeenAt = this.#answeredAt;
+      return undefined;
+    }
+    const { leader, header, raftTerm } = status;
     this.#isLeaderless = leader === 0n;
     if (this.#isLeaderless) return false;
     this.#leaderSeenAt = this.#answeredAt;
     onTerm(raftTerm);
     return leader === header?.memberId;
+  }
+
+  /**
+   * Undefined while etcd waits for its disk. Its status waits for each sync of its database. Its list of members does not,
+   * and so shows that etcd runs.
+   */
+  async #status(): Promise<StatusResponse | undefined> {
+    const { client } = this.#init;
+    try {
+      return await client.status(STATUS_MS);
+    } catch (cause) {
+      await client.members(false, STATUS_MS).catch(() => {
+        throw new StatusError(messageOf(cause), { cause });
+      });
+      return undefined;
+    }
   }
 
   async #lose(): Promise<void> {

@@ -11,6 +11,7 @@ import { UnavailableError } from "../../base/errors.ts";
 import { stopAll } from "../../base/lifecycle.ts";
 import { DriverStore } from "../store/driver-store.ts";
 import type { StoreKeys } from "../store/store-keys.ts";
+import { ELECTION_MS_MIN } from "./elections.ts";
 import { EtcdDriver } from "./etcd-driver.ts";
 import { EtcdMember, type EtcdMemberInit } from "./etcd-member.ts";
 
@@ -32,7 +33,8 @@ export async function readAlone<T>(
   const { nodeID, keys, copyDir, clock, log } = init;
   mkdirSync(init.runDir, { recursive: true, mode: 0o700 });
   const runDir = mkdtempSync(join(init.runDir, "copy-"));
-  const member = new EtcdMember({ ...init, dataDir: copyDir, runDir });
+  // Even a single member waits for up to an election timeout before it leads.
+  const member = new EtcdMember({ ...init, dataDir: copyDir, runDir, electionMs: ELECTION_MS_MIN });
   const { client } = member;
   const driver = new EtcdDriver({ client, nodeID, clock, isFenced: true, codec: keys });
   try {

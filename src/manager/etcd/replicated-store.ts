@@ -26,6 +26,7 @@ import { EtcdDriver } from "./etcd-driver.ts";
 import { type EtcdBeginning, EtcdMember } from "./etcd-member.ts";
 import { findEtcd } from "./etcd-program.ts";
 import { Leadership } from "./leadership.ts";
+import { MajorityWait } from "./majority-wait.ts";
 import { connectToManager, STORE_PROTOCOL } from "./manager-link.ts";
 import { Membership } from "./membership.ts";
 import { MovedManagers } from "./moved-managers.ts";
@@ -52,8 +53,8 @@ const STORE_VOTES_MS = 60_000;
 /** An etcd that does not answer in this time is not ready. */
 const READY_MS = 1_000;
 const CAUGHT_UP_POLL_MS = 5;
-/** The time that a request waits for a revision. It never comes while this manager's etcd is down, as on a full disk. */
-const CAUGHT_UP_MS_MAX = 5_000;
+/** The time that a read waits for a revision. It never comes while this manager's etcd is down, as on a full disk. */
+const REFRESHED_MS_MAX = 5_000;
 /** A manager that takes over the leadership checks its etcd at this interval, for TAKE_OVER_MS_MAX at most. */
 const TAKE_OVER_POLL_MS = 5;
 const TAKE_OVER_MS_MAX = 1_000;
@@ -118,6 +119,7 @@ export class ReplicatedStore implements Startable {
   #copyCheck: CopyCheck | undefined;
   #opening: Promise<void> | undefined;
   #unsubscribe = () => {};
+  #isStopping = false;
 
   constructor(components: ReplicatedStoreComponents, init: ReplicatedStoreInit) {
     const { clock, log } = components;
@@ -164,6 +166,7 @@ export class ReplicatedStore implements Startable {
       isFenced: true,
       codec: init.keys,
       quota: this.quota,
+      hasMajority: () => !this.#isStopping && this.hasMajority,
       onStale: (reason) => this.#reload(reason),
     });
     this.#disk = new DiskWatch({
@@ -186,7 +189,7 @@ export class ReplicatedStore implements Startable {
       isRemoved: async () =>
         this.isDemoted && !(await this.membership.list()).some((each) => each.nodeID === nodeID),
       onGained: async () => {
-        await this.caughtUp(this.#driver.newest, Number.POSITIVE_INFINITY);
+        await this.#reach(this.#driver.newest, () => {});
         await init.onLeading();
       },
       onLost: init.onFollowing,
@@ -286,6 +289,13 @@ export class ReplicatedStore implements Startable {
     return this.quietMs(nodeID) < UNREACHABLE_MS;
   }
 
+  /** Whether most managers are reachable. Their etcd members send data also while they wait for their disks. */
+  get hasMajority(): boolean {
+    const others = Object.keys(this.#managers).filter((nodeID) => nodeID !== this.#nodeID);
+    const reachable = others.filter((nodeID) => this.isReachable(nodeID));
+    return 2 * (reachable.length + 1) > others.length + 1;
+  }
+
   /** Takes over a connection from another manager's relay. Returns false if the node is no manager. */
   accept(socket: TLSSocket, nodeID: string): boolean {
     if (this.#managers[nodeID] === undefined) return false;
@@ -299,18 +309,26 @@ export class ReplicatedStore implements Startable {
    * are unreachable.
    */
   async refresh(deadlineMs: number): Promise<void> {
-    await this.caughtUp(await this.#driver.currentRevision(deadlineMs));
-  }
-
-  /** Rejects if this manager's copy does not reach the revision in time. */
-  async caughtUp(revision: Revision, withinMs = CAUGHT_UP_MS_MAX): Promise<void> {
-    const { signal } = this.#stopped;
+    const revision = await this.#driver.currentRevision(deadlineMs);
     const { clock } = this.#components;
-    const until = clock.monotonic() + withinMs;
-    while ((this.#store?.view().revision ?? 0) < revision) {
+    const until = clock.monotonic() + REFRESHED_MS_MAX;
+    await this.#reach(revision, () => {
       if (clock.monotonic() > until)
         throw new UnavailableError("this manager is behind the leader");
-      await delay(clock, "replica", CAUGHT_UP_POLL_MS, signal);
+    });
+  }
+
+  /** Resolves when this manager's copy has a change that the leader has made. It waits as long as a change does. */
+  async caughtUp(revision: Revision): Promise<void> {
+    const wait = new MajorityWait(this.#components.clock, () => this.hasMajority);
+    await this.#reach(revision, () => wait.check());
+  }
+
+  /** `check` ends the wait by throwing. */
+  async #reach(revision: Revision, check: () => void): Promise<void> {
+    while ((this.#store?.view().revision ?? 0) < revision) {
+      check();
+      await delay(this.#components.clock, "replica", CAUGHT_UP_POLL_MS, this.#stopped.signal);
     }
   }
 
@@ -370,6 +388,11 @@ export class ReplicatedStore implements Startable {
   /** The time since the last data from that manager's etcd. A leader sends several heartbeats a second. */
   quietMs(nodeID: string): number {
     return nodeID === this.#nodeID ? 0 : this.#relay.quietMs(nodeID);
+  }
+
+  /** Lets writes wait only for seconds from here on, so that slow disks do not hold up the daemon's stop. */
+  prepareStop(): void {
+    this.#isStopping = true;
   }
 
   async stop(): Promise<void> {

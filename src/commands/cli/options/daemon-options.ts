@@ -48,8 +48,8 @@ export const DAEMON_OPTIONS = {
     kind: "string",
     env: "WEFT_ELECTION_TIMEOUT",
     value: "DURATION",
-    help: "time without the leader's heartbeat after which managers elect another one, 1s to 10s; raise it on all managers if disks or links are slow",
-    default: "1s",
+    help: "time without the leader's heartbeat after which managers elect another one, 1s to 10s; give all managers the same",
+    default: "4s",
   },
   etcd: {
     kind: "string",

@@ -227,8 +227,6 @@ export interface MemberBackend {
 }
 
 export interface NodeBackend {
-  /** The managers' election timeout. Absent for the default. */
-  readonly electionMs?: number | undefined;
   status(): LocalNodeStatus;
   /** Lists the host's interfaces, which is slow beside many containers. So it is no part of `status`. */
   address(): LocalAddress;
@@ -238,6 +236,8 @@ export interface NodeBackend {
   refresh(needs: Prerequisite): Promise<void>;
   /** Resolves when this manager's store has this revision. */
   caughtUp(revision: number): Promise<void>;
+  /** Whether this manager reaches most managers, so that a request can wait for their leader. */
+  expectsLeader(): boolean;
   /** Sends a request to the leader. Rejects with NotLeaderError where the leader cannot have got it. */
   askLeader(request: LeaderRequest): Promise<IncomingMessage>;
   /** Opens a connection to the container of a task on any node, for one HTTP request. Only a manager may. */

@@ -6,9 +6,9 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { pipeline } from "node:stream/promises";
 import { delay } from "../../../base/clock.ts";
 import { SystemError, UnavailableError } from "../../../base/errors.ts";
-import { ELECTION_MS } from "../../../manager/etcd/elections.ts";
+import { MajorityWait } from "../../../manager/etcd/majority-wait.ts";
 import { WARNING_HEADER } from "../../../shared/cluster/nodes/manager-warning.ts";
-import { NO_LEADER_MESSAGE, NotLeaderError } from "../../../shared/cluster/not-leader.ts";
+import { NotLeaderError } from "../../../shared/cluster/not-leader.ts";
 import { jsonOf } from "../engine/engine-proxy.ts";
 import type { Answer, ApiCall, ApiRoute } from "../request/call.ts";
 import { readBody, sendError } from "../request/http.ts";
@@ -20,8 +20,6 @@ const FORWARDED_HEADER = "x-weft-forwarded";
 const REVISION_HEADER = "x-weft-revision";
 /** The header of answers from a manager that does not lead. It has changed nothing. */
 const NOT_LEADER_HEADER = "x-weft-not-leader";
-/** A request waits for the next leader for two election timeouts, which is the longest election, and this time. */
-const TAKE_OVER_MS_MAX = 3_000;
 /** The pause after the first refusal. It doubles up to RETRY_MS_MAX. In a planned change, the next leader is ready. */
 const RETRY_MS = 5;
 const RETRY_MS_MAX = 50;
@@ -122,7 +120,7 @@ async function sendToLeader(
   const body = await readBody(request, response);
   const sent = Object.entries(request.headers).filter(([name]) => !HOP_HEADERS.includes(name));
   const headers = { ...Object.fromEntries(sent), [FORWARDED_HEADER]: "1" };
-  const until = clock.monotonic() + 2 * (backend.electionMs ?? ELECTION_MS) + TAKE_OVER_MS_MAX;
+  const wait = new MajorityWait(clock, () => backend.expectsLeader());
   for (let retryMs = RETRY_MS; ; retryMs = Math.min(2 * retryMs, RETRY_MS_MAX)) {
     try {
       const method = request.method ?? "GET";
@@ -135,10 +133,11 @@ async function sendToLeader(
       await backend.caughtUp(Number(answer.headers[REVISION_HEADER] ?? 0));
       return answer;
     } catch (error) {
-      const isLost =
-        isSafeToRepeat && error instanceof UnavailableError && clock.monotonic() <= until;
+      const failure = wait.failure();
+      const isLost = isSafeToRepeat && error instanceof UnavailableError && failure === undefined;
       if (!(error instanceof NotLeaderError) && !isLost) throw error;
-      if (clock.monotonic() > until) throw new SystemError(NO_LEADER_MESSAGE, { cause: error });
+      // Docker answers with status 500.
+      if (failure !== undefined) throw new SystemError(failure.message, { cause: failure });
       await delay(clock, "leader", retryMs, signal);
     }
   }

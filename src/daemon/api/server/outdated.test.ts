@@ -1,8 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { UnavailableError } from "../../../base/errors.ts";
 import { askDaemon } from "../../../commands/cli/ask-daemon.ts";
-import { NO_LEADER_MESSAGE } from "../../../shared/cluster/not-leader.ts";
+import { NO_LEADER_MESSAGE, NoMajorityError } from "../../../shared/cluster/not-leader.ts";
 import { makeNode } from "../../../shared/cluster/testing/factories.ts";
 import type { LocalNodeStatus } from "../request/backend.ts";
 import { NODE_ID } from "../testing/fake-manager.ts";
@@ -50,7 +49,7 @@ test("a manager that is behind says so in its nodes, and once in Weft's commands
 });
 
 test("errors name a full disk in place of the missing leader or store", async () => {
-  api.backend.store.update = () => Promise.reject(new UnavailableError(NO_LEADER_MESSAGE));
+  api.backend.store.update = () => Promise.reject(new NoMajorityError(NO_LEADER_MESSAGE));
   const write = { method: "POST", body: JSON.stringify({ Name: "c1", Data: "eA==" }) };
   assert.deepEqual(await api.refusal("/configs/create", write), [503, NO_LEADER_MESSAGE]);
   report({ diskProblem: DISK });

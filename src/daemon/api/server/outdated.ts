@@ -1,8 +1,8 @@
 /** Marks the answers of a manager that is behind or cut off, and names the cause if it is on this host. */
 import { hostname } from "node:os";
-import { messageOf, UnavailableError } from "../../../base/errors.ts";
+import { UnavailableError } from "../../../base/errors.ts";
 import { WARNING_HEADER, warningText } from "../../../shared/cluster/nodes/manager-warning.ts";
-import { NO_LEADER_MESSAGE } from "../../../shared/cluster/not-leader.ts";
+import { NoMajorityError } from "../../../shared/cluster/not-leader.ts";
 import type { Node } from "../../../shared/cluster/objects.ts";
 import type { LocalNodeStatus } from "../request/backend.ts";
 import type { ApiCall } from "../request/call.ts";
@@ -33,7 +33,9 @@ export function asKnown(node: Node, { outdated }: LocalNodeStatus): Node {
 /** A manager with a full disk or an outdated store loses the others. Docker's text would blame them. */
 export function withOwnCause(error: unknown, status: LocalNodeStatus): unknown {
   const { diskProblem, exclusion } = status;
-  if (!(diskProblem || exclusion) || messageOf(error) !== NO_LEADER_MESSAGE) return error;
+  const blamesOthers =
+    error instanceof Error && [error, error.cause].some((each) => each instanceof NoMajorityError);
+  if (!(diskProblem || exclusion) || !blamesOthers) return error;
   const message = diskProblem
     ? `the manager ${hostname()} reaches no leader, and ${diskProblem}`
     : `the manager ${hostname()} cannot change the cluster: ${exclusion}`;

@@ -162,6 +162,10 @@ export class FakeBackend implements NodeBackend {
     throw new NotLeaderError();
   }
 
+  expectsLeader(): boolean {
+    return false;
+  }
+
   askLeader(_request: LeaderRequest): Promise<IncomingMessage> {
     return Promise.reject(new NotLeaderError());
   }

@@ -68,7 +68,6 @@ export class TestManager {
       client,
       nodeID: this.nodeID,
       isFenced: true,
-      commitMsMax: 2_000,
       onStale: () => {
         this.isStale = true;
       },

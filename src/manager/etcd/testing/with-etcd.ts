@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { systemClock } from "../../../base/clock.ts";
 import { silentLogger } from "../../../base/logger.ts";
+import { ELECTION_MS_MIN } from "../elections.ts";
 import { EtcdMember, type EtcdMemberInit } from "../etcd-member.ts";
 import { findEtcd } from "../etcd-program.ts";
 
@@ -23,6 +24,8 @@ export function memberInit(directory: string, nodeID: string): EtcdMemberInit {
     nodeID,
     dataDir: join(directory, `${nodeID}-data`),
     runDir: join(directory, nodeID),
+    // A start waits for up to this time, with a real etcd in real time.
+    electionMs: ELECTION_MS_MIN,
     clock: systemClock,
     log: silentLogger,
   };

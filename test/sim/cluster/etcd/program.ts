@@ -106,13 +106,14 @@ class Program {
     const log = this.#log(logID);
     const name = this.#flag("name");
     const heartbeatMs = Number(this.#flag("heartbeat-interval"));
+    const electionMs = Number(this.#flag("election-timeout"));
     const replica: Replica = new Replica({
       log,
       known,
       heartbeatMs,
       own: { log: logID, id, url: this.#url },
       directory: cwd,
-      electionMs: Number(this.#flag("election-timeout")),
+      electionMs,
       onApplied: (committed) => {
         requests.onApplied(committed);
         watches.onChange();
@@ -121,7 +122,7 @@ class Program {
       onDiskFull: () => exit(1, "no space left on device"),
       onLostEntries: () => exit(2, "panic: Was the raft log corrupted, truncated, or lost?"),
     });
-    const requests = new Requests(log, replica);
+    const requests = new Requests(log, replica, electionMs);
     const watches = new Watches(log.keys, () => replica.state);
     running.set(process.host, { process, log, data: log.dataOf(id), replica, requests, watches });
     // Clients get no answer until the quorum has stored that this member runs.

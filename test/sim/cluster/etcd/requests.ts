@@ -5,8 +5,8 @@ import { Refusal, TIMED_OUT } from "./errors.ts";
 import type { Replica } from "./replica.ts";
 import type { Committed, SharedLog } from "./shared-log.ts";
 
-/** etcd's own limit with the default election timeout. The command may still be committed afterwards. */
-const REQUEST_MS_MAX = 7_000;
+/** etcd's own limit is this time and two election timeouts. The command may still be committed afterwards. */
+const REQUEST_MS = 5_000;
 /** etcd repeats only the confirmation of a read. */
 const READ_AGAIN_MS = 500;
 const LEADER_POLL_MS = 10;
@@ -19,10 +19,12 @@ export class Requests {
   readonly #process = currentProcess();
   readonly #log: SharedLog;
   readonly #replica: Replica;
+  readonly #limitMs: number;
   /** By the command's position in the log. */
   readonly #waiting = new Map<number, (state: State) => void>();
 
-  constructor(log: SharedLog, replica: Replica) {
+  constructor(log: SharedLog, replica: Replica, electionMs: number) {
+    this.#limitMs = REQUEST_MS + 2 * electionMs;
     this.#log = log;
     this.#replica = replica;
   }
@@ -31,7 +33,7 @@ export class Requests {
   async commit(command: Command, caller: Caller = { cancelled: false }): Promise<State> {
     const position = this.#log.commands.push(command) - 1;
     const { promise, resolve, reject } = Promise.withResolvers<State>();
-    const late = this.#process.post(REQUEST_MS_MAX, () => reject(TIMED_OUT));
+    const late = this.#process.post(this.#limitMs, () => reject(TIMED_OUT));
     const send = () => {
       if (caller.cancelled || !this.#waiting.has(position)) return;
       const hasLeader = this.#replica.leaderID !== 0;

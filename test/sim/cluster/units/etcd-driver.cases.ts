@@ -137,7 +137,7 @@ test("a commit that etcd never got is not kept in memory", () =>
         return typeof value === "function" ? value.bind(target) : value;
       },
     });
-    const { store, driver } = await open(losing, { commitMsMax: 0 });
+    const { store, driver } = await open(losing);
     const lost = await (async () => {
       const object = makeNode({ id: "n1" });
       const event = { revision: 1, changes: [{ action: "create", kind: "node", object }] } as const;
@@ -202,6 +202,7 @@ test("a commit whose answer is lost counts once, also when others have written s
     });
     const { store } = await open(losing);
     await put(store, "n1");
+    await until(() => nodesIn(other).includes("n2"), { what: "the other store's write" });
     await put(store, "n3");
     assert.equal(lost, 1);
     assert.equal(store.view().revision, 3);

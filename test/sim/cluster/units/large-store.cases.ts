@@ -5,7 +5,7 @@ import { silentLogger } from "../../../../src/base/logger.ts";
 import { FakeClock } from "../../../../src/base/testing/fake-clock.ts";
 import { EtcdClient } from "../../../../src/manager/etcd/etcd-client.ts";
 import { EtcdDriver } from "../../../../src/manager/etcd/etcd-driver.ts";
-import { bytesIn, bytesOf, OBJECT_KEYS, put, textOf } from "../../../../src/manager/etcd/keys.ts";
+import { bytesOf, OBJECT_KEYS, put, textOf } from "../../../../src/manager/etcd/keys.ts";
 import { pagesOf } from "../../../../src/manager/etcd/pages.ts";
 import { withEtcd } from "../../../../src/manager/etcd/testing/with-etcd.ts";
 import { BATCH_BYTES } from "../../../../src/manager/store/batches.ts";
@@ -98,9 +98,13 @@ class MeasuringClient extends EtcdClient {
   /** The values in the largest request or answer. */
   largestBytes = 0;
 
-  override txn(...[request, deadlineMs]: Parameters<EtcdClient["txn"]>) {
-    this.largestBytes = Math.max(this.largestBytes, bytesIn(request.success ?? []));
-    return super.txn(request, deadlineMs);
+  override txn(...args: Parameters<EtcdClient["txn"]>) {
+    const sizes = (args[0].success ?? []).map(({ request }) =>
+      request?.case === "requestPut" ? (request.value.value?.length ?? 0) : 0,
+    );
+    const bytes = sizes.reduce((sum, size) => sum + size, 0);
+    this.largestBytes = Math.max(this.largestBytes, bytes);
+    return super.txn(...args);
   }
 
   override async range(...args: Parameters<EtcdClient["range"]>) {

@@ -44,18 +44,18 @@ test("a request leaves a lost leader as soon as another manager leads", () =>
     ]);
   }));
 
-test("a request waits for a former leader only as long as interim answers come", async () => {
+test("a request waits for a former leader through its pauses, and ends when it is lost", async () => {
   await using former = await formerLeader();
-  for (let round = 0; round < 10; round++) {
+  for (let round = 0; round < 3; round++) {
     await former.write("HTTP/1.1 102 Processing\r\n\r\n");
-    await setTimeout(200);
+    await setTimeout(12_000);
   }
   await former.write(CREATED);
   assert.equal((await former.answer).statusCode, 201);
   await using lost = await formerLeader();
   const askedAt = performance.now();
   await assert.rejects(lost.answer, /the other manager's answer was lost/);
-  assert.ok(performance.now() - askedAt <= 1_100);
+  assert.ok(performance.now() - askedAt <= 15_100);
 });
 
 test("a manager's port closes after the answer to a request that it has accepted", async () => {
