@@ -1,5 +1,6 @@
 /** Each state of src/shared/cluster/nodes/README.md on each kind of node, as the clients of the other nodes experience it. */
 import assert from "node:assert/strict";
+import { ELECTION_MS } from "../../../../src/manager/etcd/elections.ts";
 import { LABELS } from "../../../../src/shared/cluster/labels/label-table.ts";
 import { holdersOf } from "../checks/floating.ts";
 import {
@@ -120,6 +121,8 @@ function isAwaited({ kernel: { view } }: SimNode): boolean {
 
 async function hangs(scene: Scene): Promise<void> {
   const { cluster, node, others, upTo, keepsOnly } = scene;
+  // A hung leader is declared down by the next one, whose times begin with its election.
+  const electionS = cluster.leader === node && scene.hasLeader ? (2 * ELECTION_MS) / 1_000 : 0;
   const resume = node.hang();
   await upTo(10, keepsOnly);
   assert.equal(holdersOf(cluster, scene.address).filter((holder) => holder !== node).length, 1);
@@ -127,12 +130,13 @@ async function hangs(scene: Scene): Promise<void> {
     keepsOnly(other);
     scene.avoidsReplicas(other);
   });
+  await upTo(20 + electionS, scene.avoidsReplicas);
   if (scene.hasLeader) {
     assert.equal(scene.replicasElsewhere(), others.length + 1);
     assert.match(cluster.objectOf(node)?.status.message ?? "", /hangs/);
   }
-  await upTo(30, scene.avoidsReplicas);
-  await upTo(40, (other) => assert.deepEqual(statesAt(other, scene.only), []));
+  await upTo(30 + electionS, scene.avoidsReplicas);
+  await upTo(40 + electionS, (other) => assert.deepEqual(statesAt(other, scene.only), []));
   resume();
 }
 
