@@ -6,6 +6,7 @@ test("all parts are measured by default", () => {
   assert.deepEqual(parseOptions([]), {
     parts: PARTS,
     isQuick: false,
+    rows: [],
     format: "table",
     chart: undefined,
     page: undefined,
@@ -31,8 +32,9 @@ test("--only selects parts", () => {
 test("an unknown part, format or option is refused, and the error lists the valid ones", () => {
   assert.throws(
     () => parseOptions(["--only", "all"]),
-    /--only is one of paths, overlays, scale, networks, neighbours, control, starts, deploys, costs, updates, images, volumes, exec, drains, https, failures, floating, lists, names, growth, size, managers, idle, swarm, encryption, wear, not all/,
+    /--only is one of paths, overlays, scale, networks, neighbours, control, starts, deploys, costs, updates, images, volumes, exec, drains, https, failures, overload, floating, lists, names, growth, size, managers, idle, swarm, encryption, wear, not all/,
   );
   assert.throws(() => parseOptions(["--format", "xml"]), /--format is table or json, not xml/);
+  assert.throws(() => parseOptions(["--row", "fsync", "--page", "page"]), /needs all rows/);
   assert.throws(() => parseOptions(["--fast"]), /--fast/);
 });

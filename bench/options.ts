@@ -19,6 +19,7 @@ export const PARTS = [
   "drains",
   "https",
   "failures",
+  "overload",
   "floating",
   "lists",
   "names",
@@ -35,6 +36,8 @@ export type Part = (typeof PARTS)[number];
 export interface Options {
   readonly parts: readonly Part[];
   readonly isQuick: boolean;
+  /** Parts of the titles of the rows that "overload" measures. Empty for all. */
+  readonly rows: readonly string[];
   readonly format: "table" | "json";
   /** The file for the chart of the paths. */
   readonly chart: string | undefined;
@@ -62,6 +65,7 @@ Measures Weft on hosts of the lab. Needs root. Parts:
   drains      requests that an update loses, by protocol and server, compared with a stop signal at once
   https       host names: requests for each core, lost requests and changed routes, compared with Traefik and Caddy
   failures    hosts that crash or lose their network, compared with Docker Swarm
+  overload    pauses, cut links, slow disks and little CPU time, compared with Docker Swarm
   floating    a floating address moves under clients, compared with keepalived
   lists       docker service ls and ps in a large cluster
   names       DNS answers
@@ -76,6 +80,7 @@ Measures Weft on hosts of the lab. Needs root. Parts:
 Options:
       --only PART      Measure this part; may be given more than once (default all)
       --quick          Fewer rounds and sizes: some minutes
+      --row TEXT       In overload, measure the rows with this text; may be given more than once
       --format FORMAT  table or json, on standard output (default table)
       --chart FILE     Draw the paths as SVG. Needs an idle machine
       --page FILE      Replace the users' tables in this Markdown page. Needs an idle machine
@@ -87,6 +92,7 @@ export function parseOptions(words: readonly string[]): Options {
     options: {
       only: { type: "string", multiple: true },
       quick: { type: "boolean", default: false },
+      row: { type: "string", multiple: true, default: [] },
       format: { type: "string", default: "table" },
       chart: { type: "string" },
       page: { type: "string" },
@@ -97,8 +103,11 @@ export function parseOptions(words: readonly string[]): Options {
   if (format !== "table" && format !== "json") {
     throw new InvalidParameterError(`--format is table or json, not ${format}`);
   }
+  if (values.row.length > 0 && page !== undefined) {
+    throw new InvalidParameterError("--page needs all rows: omit --row");
+  }
   const parts = (values.only ?? PARTS).map(partOf);
-  return { parts, isQuick: values.quick, format, chart, page, help };
+  return { parts, isQuick: values.quick, rows: values.row, format, chart, page, help };
 }
 
 function partOf(word: string): Part {

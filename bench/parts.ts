@@ -16,6 +16,7 @@ import { benchNames } from "./names/names.ts";
 import { benchNeighbours } from "./neighbours/neighbours.ts";
 import { benchNetworks } from "./networks/networks.ts";
 import { benchOverlays } from "./overlays/overlays.ts";
+import { benchOverload } from "./overload/overload.ts";
 import { benchPaths } from "./paths/paths.ts";
 import type { Parts } from "./run.ts";
 import { benchScale } from "./scale/scale.ts";
@@ -44,6 +45,7 @@ export const ALL_PARTS: Parts = {
   drains: benchDrains,
   https: benchHttps,
   failures: benchFailures,
+  overload: benchOverload,
   floating: benchFloating,
   lists: benchLists,
   names: benchNames,

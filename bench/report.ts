@@ -34,6 +34,8 @@ import { renderNeighbours } from "./neighbours/table.ts";
 import type { NetworksReport } from "./networks/networks.ts";
 import { renderNetworks } from "./networks/table.ts";
 import { PARTS, type Part } from "./options.ts";
+import type { OverloadReport } from "./overload/overload.ts";
+import { renderOverload } from "./overload/table.ts";
 import type { PathsReport } from "./paths/paths.ts";
 import { renderPaths } from "./paths/table.ts";
 import type { ScaleReport } from "./scale/scale.ts";
@@ -73,6 +75,7 @@ export interface Report {
   readonly drains?: DrainsReport;
   readonly https?: HttpsReport;
   readonly failures?: FailuresReport;
+  readonly overload?: OverloadReport;
   readonly floating?: FloatingReport;
   readonly lists?: ListsReport;
   readonly names?: NamesReport;
@@ -104,6 +107,7 @@ function renderParts(report: Report): readonly string[] {
     drains: report.drains && renderDrains(report.drains),
     https: report.https && renderHttps(report.https),
     failures: report.failures && renderFailures(report.failures),
+    overload: report.overload && renderOverload(report.overload),
     floating: report.floating && renderFloating(report.floating),
     lists: report.lists && renderLists(report.lists),
     names: report.names && renderNames(report.names),

@@ -18,9 +18,14 @@ export class Probing implements AsyncDisposable {
     this.#before = before;
   }
 
-  static async start(client: Place, hosts: readonly Host[], port: number): Promise<Probing> {
+  static async start(
+    client: Place,
+    hosts: readonly Host[],
+    port: number,
+    intervalMs = INTERVAL_MS,
+  ): Promise<Probing> {
     const targets = hosts.map((host) => `${host.name}=http://${host.ip}:${port}/`);
-    const argv = [process.execPath, PROBER, `${INTERVAL_MS}`, ...targets];
+    const argv = [process.execPath, PROBER, `${intervalMs}`, ...targets];
     const program = await client.spawn(argv);
     return new Probing(program, program.output().length);
   }
