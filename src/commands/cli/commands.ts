@@ -3,6 +3,7 @@
  * import this file: the compiled main.js then names the keeper's part, by which keeper-version.ts recognizes another build.
  */
 import type { Command, NamedCommand } from "./command.ts";
+import { withContextOption } from "./options/context-option.ts";
 
 type Loaders = Readonly<Record<string, () => Promise<Command>>>;
 
@@ -56,14 +57,19 @@ const GROUPS: Readonly<Record<string, Loaders>> = {
   },
 };
 
-export const COMMANDS: Loaders = Object.fromEntries(
-  Object.values(GROUPS).flatMap((loaders) => Object.entries(loaders)),
-);
+export const COMMANDS: Loaders = Object.fromEntries(Object.values(GROUPS).flatMap(entriesOf));
+
+function entriesOf(loaders: Loaders): readonly (readonly [string, () => Promise<Command>])[] {
+  return Object.entries(loaders).map(([name, load]) => [
+    name,
+    () => load().then(withContextOption),
+  ]);
+}
 
 export async function loadCommands(): Promise<readonly NamedCommand[]> {
   return await Promise.all(
     Object.entries(GROUPS).flatMap(([group, loaders]) =>
-      Object.entries(loaders).map(async ([name, load]) => [name, await load(), group] as const),
+      entriesOf(loaders).map(async ([name, load]) => [name, await load(), group] as const),
     ),
   );
 }

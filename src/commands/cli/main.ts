@@ -15,6 +15,7 @@ import { COMMANDS, loadCommands } from "./commands.ts";
 import { commandHelp, overviewHelp } from "./help/help.ts";
 import { unknownCommand } from "./help/unknown-command.ts";
 import { actionWords, unusedFlagWarnings } from "./options/actions.ts";
+import { commandFirst } from "./options/context-option.ts";
 import { splitWords } from "./options/options.ts";
 import { UsageError } from "./usage-error.ts";
 import { warnOnce } from "./warn-once.ts";
@@ -26,7 +27,7 @@ process.stdout.on("error", (error: NodeJS.ErrnoException) => {
   process.exit(1);
 });
 nameProcess();
-process.exitCode = await main(process.argv.slice(2));
+process.exitCode = await main(commandFirst(process.argv.slice(2)));
 // A failed command may have left a listening socket or a timer, which would keep the process alive.
 if (process.exitCode !== 0) process.exit();
 

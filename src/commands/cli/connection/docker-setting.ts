@@ -20,11 +20,26 @@ export function isUsualSocket(address: string): boolean {
   return USUAL_SOCKET.test(address);
 }
 
+/** The value of --context. */
+let chosen: string | undefined;
+
+/** As in Docker's CLI, the flag wins over all variables. */
+export function chooseContext(name: string | undefined): void {
+  chosen = name;
+  delete process.env["WEFT_HOST"];
+}
+
+export function chosenContext(): string | undefined {
+  return chosen;
+}
+
 /** Has the CLI's order of precedence. It starts no program, so a host without a setting loses no time. */
 export function dockerSetting(): DockerSetting | undefined {
   const { DOCKER_HOST: host, DOCKER_CONTEXT: named } = process.env;
-  if (host) return { flag: "--host", value: host, name: `DOCKER_HOST=${host}` };
-  const context = named || stringOf(readDockerFile("config.json")["currentContext"]);
+  // The context "default" consists of DOCKER_HOST.
+  if (host && (chosen ?? "default") === "default")
+    return { flag: "--host", value: host, name: `DOCKER_HOST=${host}` };
+  const context = chosen || named || stringOf(readDockerFile("config.json")["currentContext"]);
   if (!context || context === "default") return undefined;
   return { flag: "--context", value: context, name: `the Docker context ${context}` };
 }

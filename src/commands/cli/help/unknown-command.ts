@@ -3,7 +3,12 @@
 import { API_SOCKET } from "../../../base/net/engine-socket.ts";
 import { commandLine } from "../../../base/text/shell-command.ts";
 import { closestAction, suggestion } from "../../../base/text/typos.ts";
-import { addressOf, dockerSetting, isUsualSocket } from "../connection/docker-setting.ts";
+import {
+  addressOf,
+  chosenContext,
+  dockerSetting,
+  isUsualSocket,
+} from "../connection/docker-setting.ts";
 
 /** Docker's commands that users try with `weft`, by the words that precede them in Docker's CLI. */
 const DOCKER_COMMANDS: Readonly<Record<string, readonly string[]>> = {
@@ -44,5 +49,7 @@ export function dockerLine(command: string, words: readonly string[]): string {
   const setting = dockerSetting();
   const isLocal = setting === undefined || isUsualSocket(addressOf(setting) ?? "");
   const host = process.env["WEFT_HOST"] || (isLocal ? `unix://${API_SOCKET}` : undefined);
-  return commandLine("docker", ...(host ? ["-H", host] : []), ...command.split(" "), ...words);
+  const context = chosenContext();
+  const flags = host ? ["-H", host] : context ? ["--context", context] : [];
+  return commandLine("docker", ...flags, ...command.split(" "), ...words);
 }

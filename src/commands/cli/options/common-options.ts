@@ -33,6 +33,7 @@ export const DAEMON_HOST_OPTION = {
   env: "WEFT_HOST",
   value: "ADDRESS",
   help: "unix://PATH or ssh://HOST, instead of Docker's context",
+  followsContext: true,
 } as const satisfies OptionSpec;
 
 /** For commands that only a manager's daemon can answer. */

@@ -22,6 +22,8 @@ export interface OptionSpec {
   /** Further accepted values, each with the one that it stands for. */
   readonly synonyms?: ReadonlyMap<unknown, string>;
   readonly default?: string | readonly string[] | boolean;
+  /** Of --host: without a value, Docker's context names the daemon. The command then gets --context. */
+  readonly followsContext?: boolean;
 }
 export type OptionTable = Readonly<Record<string, OptionSpec>>;
 
@@ -112,8 +114,7 @@ export function splitWords(
 
 /** Throws a UsageError for an unknown flag. Its value would otherwise count as an operand. */
 function tokensOf(table: OptionTable, words: readonly string[]) {
-  const options = parseArgsOptions(table);
-  const { tokens } = parseArgs({ args: [...words], options, strict: false, tokens: true });
+  const tokens = lenientTokens(table, words);
   for (const token of tokens) {
     if (token.kind !== "option" || Object.hasOwn(table, token.name)) continue;
     const [typed = ""] = (words[token.index] ?? "").split("=");
@@ -122,6 +123,12 @@ function tokensOf(table: OptionTable, words: readonly string[]) {
     throw new UsageError(`Unknown option '${typed}'${hint}`);
   }
   return tokens;
+}
+
+/** Accepts unknown flags and missing values. */
+export function lenientTokens(table: OptionTable, words: readonly string[]) {
+  const options = parseArgsOptions(table);
+  return parseArgs({ args: [...words], options, strict: false, tokens: true }).tokens;
 }
 
 /** For a typo, for a first letter as in -H, and for a value without its flag as in --json. */

@@ -9,7 +9,7 @@ import { UnavailableError, WeftError } from "../../../base/errors.ts";
 import { refusalOf } from "../ask-daemon.ts";
 import type { Command } from "../command.ts";
 import { type DaemonLink, send } from "../connection/daemon-request.ts";
-import { findDaemon } from "../connection/find-daemon.ts";
+import { findDaemon, LOCAL_HOST } from "../connection/find-daemon.ts";
 import { MANAGER_HOST_OPTION } from "../options/common-options.ts";
 import { DAEMON_OPTIONS, readHostOptions } from "../options/daemon-options.ts";
 import { isSetByUser, type OptionTable, splitWords } from "../options/options.ts";
@@ -23,7 +23,8 @@ const OPTIONS = {
     help: "save what this manager has, also if it cannot reach most managers",
   },
   config: DAEMON_OPTIONS.config,
-  host: { ...DAEMON_OPTIONS.host, help: MANAGER_HOST_OPTION.help },
+  // The config file's --host is the daemon's, and may list several addresses.
+  host: { ...MANAGER_HOST_OPTION, kind: "strings" },
 } as const satisfies OptionTable;
 
 export const backupCommand: Command = {
@@ -46,7 +47,9 @@ export const backupCommand: Command = {
     if (file === undefined || more.length > 0) throw new UsageError("expected one FILE");
     if (options.check) return await check(file);
     const isNamed = isSetByUser(OPTIONS, "host", { words: flags, env: process.env });
-    const host = options.host.find((one) => !one.startsWith("tcp://"));
+    const host = (options.host.length > 0 ? options.host : [LOCAL_HOST]).find(
+      (one) => !one.startsWith("tcp://"),
+    );
     if (host === undefined) throw new UsageError("--host names no unix:// or ssh:// address");
     const find = () => findDaemon(isNamed ? host : undefined, host);
     const archive = () => download(find, options["allow-outdated"]);

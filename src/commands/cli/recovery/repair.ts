@@ -17,7 +17,7 @@ export const repairCommand: Command = {
   description: [
     "Keeps each object that is intact. Damaged services, nodes, networks, secrets and configs come from the newest automatic copy, and the command lists them. Tasks are created again. Stop the daemon first.",
     "The damaged files stay beside the store. An intact store is not changed. With autolock, the command asks for the unlock key.",
-    "On one of several managers, the command moves the state aside, damaged or not. The daemon then gets it from the others, which must have a quorum without this one. The same holds for an only manager that has met a later one, as after a return to a snapshot.",
+    "On one of several managers, the command moves the state aside, damaged or not. The daemon then gets it from the others, which must have a quorum without this one. The same holds for a host that has returned to a snapshot from its time as the only manager, after it has reached the other managers.",
   ],
   options: OPTIONS,
   exitStatuses: { 0: "the store can be used", 1: "the store cannot be repaired" },
