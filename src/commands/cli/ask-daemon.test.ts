@@ -5,8 +5,8 @@ import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { UnavailableError } from "../../base/errors.ts";
-import { askDaemon } from "./ask-daemon.ts";
+import { NotFoundError, UnavailableError } from "../../base/errors.ts";
+import { askDaemon, askPatiently } from "./ask-daemon.ts";
 import { UsageError } from "./usage-error.ts";
 
 test("status 400 is a usage error, and any other one an error of the daemon", async () => {
@@ -20,6 +20,26 @@ test("status 400 is a usage error, and any other one an error of the daemon", as
     await once(server.listen(path), "listening");
     await assert.rejects(askDaemon(`unix://${path}`, "/400"), UsageError);
     await assert.rejects(askDaemon(`unix://${path}`, "/503"), UnavailableError);
+  } finally {
+    server.close();
+    rmSync(directory, { recursive: true });
+  }
+});
+
+test("a patient question outlasts a missing daemon and a broken answer, but not an unknown name", async () => {
+  const directory = mkdtempSync(join(tmpdir(), "weft-ask-"));
+  const path = join(directory, "weft.sock");
+  let requests = 0;
+  const server = createServer(({ url }, response) => {
+    if (++requests === 1) response.write("{", () => response.destroy());
+    else response.writeHead(url === "/gone" ? 404 : 200).end("1");
+  });
+  try {
+    const answer = askPatiently(`unix://${path}`, "/");
+    await assert.rejects(askDaemon(`unix://${path}`, "/"), /systemctl start weft/);
+    server.listen(path);
+    assert.equal(await answer, 1);
+    await assert.rejects(askPatiently(`unix://${path}`, "/gone"), NotFoundError);
   } finally {
     server.close();
     rmSync(directory, { recursive: true });

@@ -2,6 +2,7 @@
 
 import type { IncomingMessage, RequestOptions } from "node:http";
 import { text } from "node:stream/consumers";
+import { setTimeout as sleep } from "node:timers/promises";
 import { recordOf, stringOf } from "../../base/data/decode.ts";
 import { NotFoundError, UnavailableError } from "../../base/errors.ts";
 import { withoutRpcWords } from "../../base/text/rpc-words.ts";
@@ -13,6 +14,9 @@ import { UsageError } from "./usage-error.ts";
 import { warnOnce } from "./warn-once.ts";
 
 const TIMEOUT_MS = 10_000;
+/** A patient question fails after this time. That outlasts a restart, an election, and the pause after a failed SSH login. */
+const SILENCE_MS_MAX = 60_000;
+const REPEAT_MS = 500;
 
 /** By the value of --host. A command chooses its daemon once, so all its requests reach the same cluster. */
 const links = new Map<string | undefined, Promise<DaemonLink>>();
@@ -34,7 +38,24 @@ export async function askDaemon(
   const options: RequestOptions = { path, method, signal: AbortSignal.timeout(timeoutMs) };
   const answer = await send(link, options, json === undefined ? undefined : JSON.stringify(json));
   warnOnce(answer.headers[WARNING_HEADER.toLowerCase()]);
-  return JSON.parse(await text(await successful(answer))) as unknown;
+  const body = await text(await successful(answer)).catch((cause: unknown) => {
+    throw new UnavailableError(`${link.name}: the daemon's answer has ended early`, { cause });
+  });
+  return JSON.parse(body) as unknown;
+}
+
+/** A question of a command that runs for long. It is repeated while the daemon is away. */
+export async function askPatiently(host: string | undefined, path: string): Promise<unknown> {
+  const endMs = performance.now() + SILENCE_MS_MAX;
+  await linkTo(host);
+  for (;;) {
+    try {
+      return await askDaemon(host, path);
+    } catch (error) {
+      if (!(error instanceof UnavailableError) || performance.now() > endMs) throw error;
+    }
+    await sleep(REPEAT_MS);
+  }
 }
 
 /** Resolves with a successful answer whose body is still to be read. It has no time limit but the signal. */

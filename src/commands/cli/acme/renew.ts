@@ -1,7 +1,7 @@
 /** `weft acme renew`. The leader continues if the command ends early. */
 import { setTimeout as pause } from "node:timers/promises";
 import type { AcmeAnswer, AcmeRenewAnswer } from "../../../daemon/api/weft/http/acme-answer.ts";
-import { askDaemon } from "../ask-daemon.ts";
+import { askDaemon, askPatiently } from "../ask-daemon.ts";
 
 const POLL_MS = 1_000;
 /** The command ends if no name is done for so long. */
@@ -28,7 +28,7 @@ export async function renew(
   let renewed = 0;
   for (let polls = 0; waiting.size > 0 && polls < POLLS_MAX; polls++) {
     await pause(POLL_MS);
-    const { Certificates } = (await askDaemon(host, "/weft/acme")) as AcmeAnswer;
+    const { Certificates } = (await askPatiently(host, "/weft/acme")) as AcmeAnswer;
     for (const name of waiting) {
       const {
         Renewal,

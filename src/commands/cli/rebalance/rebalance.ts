@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { messageOf, NotFoundError, UnavailableError } from "../../../base/errors.ts";
 import type { RebalanceAnswer } from "../../../daemon/api/weft/services/rebalance-answer.ts";
-import { askDaemon } from "../ask-daemon.ts";
+import { askDaemon, askPatiently } from "../ask-daemon.ts";
 import type { Command } from "../command.ts";
 import { allBut } from "../options/actions.ts";
 import {
@@ -32,8 +32,6 @@ const OPTIONS = {
 const EXIT = { done: 0, incomplete: 1, unknown: 3, interrupted: 130 } as const;
 const PATH = "/weft/rebalance";
 const POLL_MS = 250;
-/** The command gives up if its daemon does not answer for this long. That outlasts a restart and an election. */
-const SILENCE_MS_MAX = 60_000;
 /** The plan for a large cluster takes seconds on a busy manager. */
 const PLAN_MS_MAX = 60_000;
 
@@ -117,19 +115,14 @@ async function stop({ host, detach }: Options, print: Print): Promise<RebalanceA
 /** Prints each further result. Resolves with the moves when all are over. */
 async function follow(host: string | undefined, first: RebalanceAnswer, print: Print) {
   let { Moves } = first;
-  let answeredMs = performance.now();
   process.once("SIGINT", onInterrupt);
   try {
     while (!Moves.every(hasMoveEnded)) {
       await sleep(POLL_MS);
-      const latest = await ask(host, PATH).catch((error: unknown) => {
-        if (performance.now() - answeredMs > SILENCE_MS_MAX) throw error;
-      });
-      if (latest === undefined) continue;
+      const latest = (await askPatiently(host, PATH)) as RebalanceAnswer;
       if (latest.ID !== first.ID) {
         throw new UnavailableError("the moves are over, and a later rebalancing has replaced them");
       }
-      answeredMs = performance.now();
       const fresh = latest.Moves.filter(hasMoveEnded).slice(Moves.filter(hasMoveEnded).length);
       for (const move of fresh) print(describeResult(move));
       Moves = latest.Moves;
