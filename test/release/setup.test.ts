@@ -182,7 +182,7 @@ describe("weft setup with a newer package", { skip: skip ?? false }, () => {
     const output = await setup(ROOTS);
     assert.match(await setup("root@n1 --package earlier", 1), /newer than the package/);
     assert.deepEqual(await daemons(), earlier);
-    const [context] = /docker context create.*/.exec(output) ?? assert.fail(output);
+    const [context] = /docker context create weft-n1 .*/.exec(output) ?? assert.fail(output);
     assert.match(await user.sh(`${context}; docker service ls`), /web/);
     assert.doesNotMatch(await user.sh("ls"), /weft-/);
   });

@@ -1,10 +1,11 @@
 /** `weft setup` */
-import { mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { systemClock } from "../../base/clock.ts";
 import { ENCRYPTION_CHOICES } from "../setup/encryption-plan.ts";
+import type { UserMachine } from "../setup/last-lines.ts";
 import { findPackages, type PackageSource } from "../setup/packages.ts";
 import type { Wishes } from "../setup/plan.ts";
 import { ProgressLines } from "../setup/progress-lines.ts";
@@ -12,6 +13,8 @@ import { remoteHost } from "../setup/remote-host.ts";
 import { setUpCluster } from "../setup/set-up-cluster.ts";
 import { isDestination, quoted, Ssh } from "../setup/ssh.ts";
 import type { Command } from "./command.ts";
+import { MISSING_CLI } from "./connection/docker-cli.ts";
+import { addressOf } from "./connection/docker-setting.ts";
 import { choiceOf } from "./options/common-options.ts";
 import { type OptionTable, readOptions, splitWords } from "./options/options.ts";
 import { UsageError } from "./usage-error.ts";
@@ -88,12 +91,23 @@ export async function runSetup(words: readonly string[], caller?: SetupCaller): 
       ? {}
       : { encryption: choiceOf("encryption", ENCRYPTION_CHOICES, choice) }),
     commandWith: caller?.commandWith ?? typed,
-    binDirectory: caller?.binDirectory,
+    machine: thisMachine(caller),
     hosts: connectionsTo(operands).map(remoteHost),
     isDryRun: options["dry-run"],
     waiter: { monotonic: () => performance.now(), sleep },
     print: (line) => progress.print(line),
   });
+}
+
+function thisMachine(caller: SetupCaller | undefined): UserMachine {
+  const { PATH = "" } = process.env;
+  const hasCLI = PATH.split(":").some((directory) => existsSync(join(directory, "docker")));
+  return {
+    binDirectory: caller?.binDirectory,
+    missingCLI: hasCLI ? undefined : MISSING_CLI,
+    overrides: ["DOCKER_HOST", "DOCKER_CONTEXT", "WEFT_HOST"].filter((name) => process.env[name]),
+    contextAddress: (value) => addressOf({ flag: "--context", value, name: value }),
+  };
 }
 
 function pastable(word: string): string {

@@ -2,22 +2,20 @@
 
 import { assert } from "../../base/assert.ts";
 import { ConflictError, messageOf, UnavailableError } from "../../base/errors.ts";
-import { API_SOCKET } from "../../base/net/engine-socket.ts";
 import { withoutRpcWords } from "../../base/text/rpc-words.ts";
 import type { Finding } from "../doctor/finding.ts";
 import { CLUSTER_PORTS, openingAdvice } from "./closed-ports.ts";
+import { lastLines, type UserMachine } from "./last-lines.ts";
 import type { PackageSource } from "./packages.ts";
 import { hasPackage, type Plan, planSetup, type Step, type Wishes } from "./plan.ts";
 import type { RemoteHost } from "./remote-host.ts";
-import { quoted } from "./ssh.ts";
 import { describeStep, takeStep, type Waiter } from "./steps.ts";
 import type { Survey } from "./survey.ts";
 
 export interface Setup extends Wishes, PackageSource {
   readonly hosts: readonly RemoteHost[];
   readonly isDryRun: boolean;
-  /** The directory with `weft`, if the user has not called it directly. */
-  readonly binDirectory?: string | undefined;
+  readonly machine: UserMachine;
   readonly waiter: Waiter;
   readonly print: (line: string) => void;
 }
@@ -44,7 +42,7 @@ export async function setUpCluster(setup: Setup): Promise<void> {
   await carryOut(plan, surveys, setup);
   print("\nTesting the hosts and the paths between them");
   await examine(plan, surveys, setup);
-  print(`\n${contextAdvice(plan.manager, setup)}`);
+  print(`\n${lastLines(plan.manager, setup.machine)}`);
 }
 
 async function survey(hosts: readonly RemoteHost[]): Promise<readonly Survey[]> {
@@ -107,25 +105,6 @@ async function examine(plan: Plan, surveys: readonly Survey[], setup: Setup): Pr
       "\n",
     ),
   );
-}
-
-function contextAdvice(
-  { destination, nodeID, isSocketSwitched }: Survey,
-  { binDirectory }: Setup,
-): string {
-  const login = destination
-    .replace("ssh://", "")
-    .replace(/(?<=^|@)[\da-f]*:[\da-f]*:[\da-f:]*$/i, "[$&]");
-  const url = `ssh://${login}${isSocketSwitched || nodeID === "" ? "" : API_SOCKET}`;
-  return [
-    "The cluster is ready. To use it from this machine:",
-    `  docker context create weft --docker 'host=${url}' && docker context use weft`,
-    ...(binDirectory === undefined ? [] : [`  export PATH=${quoted(binDirectory)}:"$PATH"`]),
-    "  weft nodes",
-    ...(login.startsWith("root@")
-      ? []
-      : ["A user other than root has to be in that host's group docker."]),
-  ].join("\n");
 }
 
 function remoteOf({ destination }: Survey, { hosts }: Setup): RemoteHost {

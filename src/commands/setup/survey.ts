@@ -24,6 +24,8 @@ export interface Survey extends Membership {
   /** The daemon has started before the installation. */
   readonly isDaemonStale: boolean;
   readonly isSocketSwitched: boolean;
+  /** The login's user, if only sudo lets that user reach the API. Otherwise empty. */
+  readonly userOutsideGroup: string;
   /** On a manager: the cluster has neither a service nor a volume policy. */
   readonly isClusterUnused: boolean;
   /** On a manager: the cluster has the setting of `weft encryption on`. */
@@ -98,6 +100,7 @@ echo @upload; ls ${UPLOAD}.deb ${UPLOAD}.rpm
 echo @program; command -v weft
 echo @stale; ${IS_DAEMON_STALE} && echo yes
 echo @socket; ls /etc/weft/docker-socket
+echo @outside-group; [ -z "$SUDO_USER" ] || id -nG "$SUDO_USER" | tr ' ' '\\n' | grep -qx docker || echo "$SUDO_USER"
 echo @addresses; ip -o address show up scope global | grep -Ewv 'temporary|deprecated'
 echo @firewall; if ufw status | grep -qw active; then echo ufw; elif firewall-cmd -q --state; then echo firewalld; fi
 echo @dockerd; command -v dockerd
@@ -170,6 +173,7 @@ export function parseSurvey(destination: string, output: string): Survey {
     version: versions.sort(compareVersions).at(-1) ?? "",
     isDaemonStale: fact("stale") !== "",
     isSocketSwitched: fact("socket") !== "",
+    userOutsideGroup: fact("outside-group"),
     isClusterUnused: /"IsChosen": *false/.test(fact("policy")),
     isEncryptionOn: /"IsOn": *true/.test(fact("encryption")),
   };
