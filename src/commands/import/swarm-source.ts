@@ -1,5 +1,5 @@
 /** The source of a copy: a manager's Engine by its unix socket or by SSH, or a file that an earlier copy has saved. */
-import { type ChildProcess, spawn } from "node:child_process";
+import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { createServer, type Server } from "node:net";
@@ -10,6 +10,9 @@ import { readUserJson } from "../../base/disk/user-files.ts";
 import { InvalidParameterError, messageOf } from "../../base/errors.ts";
 import { EngineClient } from "../../node/engine/docker/engine-client.ts";
 import { decodeSnapshot, type SwarmSnapshot } from "./swarm-snapshot.ts";
+
+/** A firewall may limit logins. If the command is killed, its login ends after this time. */
+const SHARED_LOGIN = ["-o", "ControlMaster=auto", "-o", "ControlPersist=1m"];
 
 export type SwarmSource = AsyncDisposable &
   ({ readonly client: EngineClient } | { readonly saved: SwarmSnapshot });
@@ -34,8 +37,10 @@ function withClient(client: EngineClient, close: () => void): SwarmSource {
 
 /** Each connection to a socket of this process is one `docker system dial-stdio` on the other host, as with Docker's CLI. */
 async function openBySSH(text: string): Promise<SwarmSource> {
-  const argv = sshArguments(text);
+  const words = sshArguments(text);
   const directory = mkdtempSync(join(tmpdir(), "weft-import-"));
+  const control = ["-S", join(directory, "ssh")];
+  const argv = [...SHARED_LOGIN, ...control, ...words];
   const children = new Set<ChildProcess>();
   const server: Server = createServer((socket) => {
     const child = spawn("ssh", argv, { stdio: ["pipe", "pipe", "inherit"] });
@@ -54,6 +59,7 @@ async function openBySSH(text: string): Promise<SwarmSource> {
   await once(server.listen(socketPath), "listening");
   return withClient(new EngineClient({ socketPath, name: text }), () => {
     for (const child of children) child.kill();
+    spawnSync("ssh", [...control, "-O", "exit", "source"], { stdio: "ignore" });
     server.close();
     rmSync(directory, { recursive: true, force: true });
   });
