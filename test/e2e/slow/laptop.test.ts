@@ -1,11 +1,19 @@
 /** `weft` on a laptop, over a real sshd. n1 and n2 are two clusters. */
 import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
 import { after, before, describe, it } from "node:test";
+import { EXECUTABLE } from "../../../src/commands/cli/options/common-options.ts";
+import { EXIT } from "../../../src/commands/cli/reports/why-text.ts";
+import { lastLines } from "../../../src/commands/setup/last-lines.ts";
 import type { Host } from "../../../src/lab/host.ts";
 import { Lab } from "../../../src/lab/lab.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
 import { LabLaptop, sshdUnavailable } from "../../support/lab-laptop.ts";
+
+const REFUSE_LOGINS = `table inet logins { chain refuse {
+  type filter hook input priority 0; ip protocol tcp tcp dport 22 tcp flags syn counter reject
+}; }`;
 
 const skip = (await labUnavailable()) ?? sshdUnavailable() ?? false;
 
@@ -20,7 +28,7 @@ describe("weft on a laptop", { skip }, () => {
     [n1, n2] = [lab.host(1), lab.host(2)];
     laptop = await LabLaptop.of(lab);
     for (const host of [n2, n1]) {
-      await host.startDaemon({ hasSocketUnit: true });
+      await host.startDaemon();
       await host.dockerOk(["swarm", "init", "--advertise-addr", host.ip]);
       await laptop.use(host);
     }
@@ -76,4 +84,139 @@ seq 15 | xargs -P 15 -I@ sh -c 'timeout 1 docker events; docker node ls -q'`;
       await until(async () => (await leftovers()) === "", { what: "the end of ssh" });
     });
   }
+
+  const secretsOf = (host: Host) => host.dockerOk(["secret", "ls", "--format={{.Name}}"]);
+
+  it("changes only the cluster of --context", async () => {
+    await laptop.restartSSH(n1);
+    await laptop.sh("echo 1 | WEFT_HOST=ssh://root@n1 weft --context n2 secret set staging -");
+    assert.match(await secretsOf(n2), /staging/);
+    assert.doesNotMatch(await secretsOf(n1), /staging/);
+    await fails("weft nodes --context n3", 1, /n3 does not exist.*docker context ls/s);
+  });
+
+  it("reaches each cluster after the last lines of its setup", async () => {
+    for (const { name } of [n2, n1]) {
+      const text = lastLines(
+        { destination: `root@${name}`, nodeID: "", isSocketSwitched: true, userOutsideGroup: "" },
+        { overrides: ["DOCKER_HOST"], contextAddress: () => undefined },
+      );
+      const pasted = text.match(/^ .*/gm)?.join("\n") ?? "";
+      const env = { DOCKER_HOST: "unix:///nowhere.sock" };
+      assert.match(await laptop.sh(pasted, { env }), new RegExp(` ${name} +leader`));
+    }
+  });
+
+  it("follows the user's SSH settings, and shares the user's own login", async () => {
+    await laptop.write(
+      ".ssh/config",
+      `Host inner
+  HostName n1
+  User root
+  ProxyJump root@n2
+  RequestTTY force
+  RemoteCommand top
+  LocalForward 9000 localhost:9000
+  ExitOnForwardFailure yes
+Host kept
+  HostName n1
+  User root
+  ControlMaster auto
+  ControlPath ~/.ssh/%C
+  ControlPersist 1m
+`,
+    );
+    assert.match(await laptop.sh("weft nodes --host ssh://inner"), / n1 +leader/);
+    const thrice = "export DOCKER_HOST=ssh://kept; weft nodes; docker node ls; weft nodes";
+    assert.equal(await loginsOf(() => laptop.sh(thrice)), 1);
+    assert.doesNotMatch(await laptop.sh("ss -xl"), /weft-/);
+    await laptop.sh("ssh -O exit kept; rm .ssh/config");
+    await until(async () => (await leftovers()) === "", { what: "the end of ssh" });
+  });
+
+  it("names the command that helps a key without an agent, and a user outside the group", async () => {
+    await laptop.sh("ssh-keygen -qp -N passphrase -f .ssh/id_ed25519");
+    await fails("weft nodes", 1, /Permission denied.*'ssh-add'/s);
+    await laptop.sh("ssh-keygen -qp -P passphrase -N '' -f .ssh/id_ed25519");
+    await n1.execOk(["useradd", "--no-log-init", "--home-dir=/", "--shell=/bin/sh", "bob"]);
+    const asBob = "weft nodes --host ssh://bob@n1";
+    await fails(asBob, 1, /On n1, 'sudo usermod -aG docker bob'/);
+    await n1.execOk(["usermod", "-aG", "docker", "bob"]);
+    assert.match(await laptop.sh(asBob), / n1 +leader/);
+  });
+
+  it("outlasts a crash of the daemon with its first login", async () => {
+    await n1.dockerOk([
+      "service",
+      "create",
+      "-d",
+      "--name=late",
+      "--constraint=node.labels.ready==1",
+      "busybox",
+      "sleep",
+      "1000",
+    ]);
+    const logins = await loginsOf(async () => {
+      const wait = await laptop.spawn("weft why late --wait 4m; echo passed");
+      await until(() => wait.output().includes("waiting for late"), { what: "the wait" });
+      await n1.killDaemon();
+      await until(() => wait.output().includes("systemctl start weft"), { what: "the notice" });
+      await n1.startDaemon();
+      await until(() => n1.dockerOk(["node", "update", "--label-add=ready=1", "n1"]), {
+        what: "the manager",
+      });
+      await until(() => !wait.running, { what: "the verdict" });
+      assert.match(wait.output(), /passed\n$/);
+    });
+    assert.equal(logins, 1);
+  });
+
+  it("copies another cluster over one login", async () => {
+    // From here on, n1 has the laptop's key.
+    for (const file of ["id_ed25519", "known_hosts"])
+      await n1.execOk(["install", "-m", "600", "/dev/stdin", `/run/${file}`], {
+        stdin: await laptop.sh(`cat .ssh/${file}`),
+      });
+    writeFileSync(
+      n1.path("/etc/ssh/ssh_config"),
+      "IdentityFile /run/id_ed25519\nUserKnownHostsFile /run/known_hosts\nBatchMode yes\n",
+    );
+    await laptop.restartSSH(n2);
+    await n1.execOk([EXECUTABLE, "import", "copy", "ssh://root@n2", "--save", "/run/saved"]);
+    assert.equal(laptop.logins(n2), 1);
+  });
+
+  it("changes no other cluster while the chosen one is stopped", async () => {
+    await n2.stopDaemon();
+    const stopped = /Weft does not run on that host.*On n2, 'systemctl start weft'/s;
+    await fails("weft why --context n2", EXIT.unknown, stopped);
+    // systemd keeps the socket of a stopped daemon, and closes each connection.
+    await n2.spawn(["socat", "UNIX-LISTEN:/run/weft.sock,fork,unlink-early", "EXEC:true"]);
+    await until(() => n2.execOk(["ss", "-Hxl", "src", "/run/weft.sock"]), { what: "the socket" });
+    // Docker's socket on n2 reaches the Engine, as after a stop of the unit.
+    await laptop.restartSSH(n2, "SetEnv=PATH=/usr/bin:/bin");
+    const { code, stderr } = await n1.exec([EXECUTABLE, "secret", "set", "password", "-"], {
+      stdin: "of staging",
+      env: { DOCKER_HOST: "ssh://root@n2" },
+    });
+    assert.match(stderr, stopped);
+    assert.equal(code, 1);
+    assert.doesNotMatch(await secretsOf(n1), /password/);
+  });
+
+  it("names another manager while the context's host is off", async () => {
+    await n2.crash();
+    await fails("weft nodes --context n2", 1, /If n2 is off, .*DOCKER_HOST=ssh:\/\/root@MANAGER/);
+  });
+
+  it("an open page logs in once in 30 s while the host refuses logins", async () => {
+    const { ui, page } = await openPage();
+    await n1.execOk(["nft", REFUSE_LOGINS]);
+    await laptop.sh("ssh -S tmp/*/ssh -O exit n1");
+    const problems = () => page.output().split("A firewall may limit logins").length - 1;
+    await until(() => problems() >= 5, { what: "five questions" });
+    assert.match(await n1.execOk(["nft", "list table inet logins"]), /counter packets 1 /);
+    await page.end();
+    await ui.end();
+  });
 });

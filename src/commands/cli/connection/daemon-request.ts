@@ -2,6 +2,7 @@
 import type { IncomingMessage, RequestOptions } from "node:http";
 import { UnavailableError } from "../../../base/errors.ts";
 import { request } from "../../../base/net/node-http.ts";
+import { command } from "../../../base/text/shell-command.ts";
 
 export interface DaemonLink {
   /** A `relay` is a socket of this process, which passes each connection on to another machine. */
@@ -15,8 +16,8 @@ export const START_ADVICE = "'systemctl start weft' starts the daemon";
 export const CONTEXT_ADVICE =
   "'docker context use NAME' chooses a cluster, and 'docker context ls' lists the names";
 
-export function groupAdvice(user: string): string {
-  return `'sudo usermod -aG docker ${user}' admits the user from the next login on`;
+export function groupAdvice(user = "USER"): string {
+  return `${command("sudo", "usermod", "-aG", "docker", user)} admits the user from the next login on`;
 }
 
 /** Resolves with the answer, whose body is still to be read. */
@@ -46,7 +47,7 @@ function problemOf({ kind }: DaemonLink, { code = "", message }: NodeJS.ErrnoExc
     case "EPIPE":
       return `${message} (is weft daemon running?)\n${START_ADVICE}`;
     case "EACCES":
-      return `${message} (only root and the group docker may use it)\n${groupAdvice("$USER")}`;
+      return `${message} (only root and the group docker may use it)\n${groupAdvice(process.env["USER"])}`;
     default:
       return message;
   }

@@ -13,7 +13,7 @@ const AFTER_INPUT = 'read -r _; exec "$@"';
 /** A new directory for sockets that only this user can enter. `leave` runs before its removal, with the path as $1. */
 export function privateDirectory(leave = ":"): string {
   const directory = mkdtempSync(join(SUITABLE_PARENT.test(tmpdir()) ? tmpdir() : "/tmp", "weft-"));
-  atProcessEnd("/bin/sh", "-c", `${leave}; exec /bin/rm -rf -- "$1"`, "sh", directory);
+  atProcessEnd("/bin/sh", "-c", `${leave}; command -p rm -rf -- "$1"`, "sh", directory);
   return directory;
 }
 

@@ -7,6 +7,7 @@ import { join } from "node:path";
 import type { Duplex } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import { UnavailableError } from "../../../base/errors.ts";
+import { commandLine } from "../../../base/text/shell-command.ts";
 import { programConnection } from "./greeting.ts";
 import { atProcessEnd, privateDirectory } from "./private-directory.ts";
 import { destinationOf, type SshTarget } from "./ssh-target.ts";
@@ -72,13 +73,19 @@ export class SshLogin {
   }
 
   /** sshd has no limit on these connections, but may forbid them. A refused one closes without a reason. */
-  forward(): Socket {
+  forward(): Duplex {
     return connect({ path: this.#forwarded, allowHalfOpen: true }).unref();
   }
 
   /** Runs the command of Docker's own SSH connections. It takes one of sshd's MaxSessions. */
   session(): Duplex {
-    const command = `docker -H unix://${this.#target.socketPath} system dial-stdio`;
+    const command = commandLine(
+      "docker",
+      "-H",
+      `unix://${this.#target.socketPath}`,
+      "system",
+      "dial-stdio",
+    );
     return programConnection("ssh", [...through(this.#control ?? "none"), "-T", "weft", command]);
   }
 

@@ -37,7 +37,7 @@ function loginAdvice(target: SshTarget, printed: string): string {
 }
 
 export function sessionProblem(target: SshTarget, greeting: Failure): string {
-  const { host, user = "USER" } = target;
+  const { host, user } = target;
   const there = `On ${host},`;
   switch (greeting.kind) {
     case "engine":

@@ -18,7 +18,9 @@ const ADDRESS =
 export function sshTargetOf(address: string): SshTarget {
   const [, user, name, ipv6, port, path = "/"] = ADDRESS.exec(address.replace("%40", "@")) ?? [];
   const host = name ?? ipv6;
-  if (host === undefined) throw new UsageError(`${address} is not as ssh://root@n1:22`);
+  // The address may have a password, so the message does not repeat it.
+  if (host === undefined)
+    throw new UsageError("the cluster's address must be as ssh://root@n1 or ssh://root@n1:22");
   // The Engine takes Docker's socket while Weft is stopped. Weft's own socket reaches nothing else.
   const socketPath = path === "/" || isUsualSocket(`unix://${path}`) ? API_SOCKET : path;
   return { host, user, port, socketPath };
