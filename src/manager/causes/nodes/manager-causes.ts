@@ -16,3 +16,15 @@ export function unreachableManager(node: Node): readonly Cause[] {
   const problem = "this manager is unreachable, and does not count for the managers' majority";
   return [cause({ kind: "manager", severity: "warning", problem, fix, nodeIDs: [id] })];
 }
+
+/** The removal of one of three hosts leaves two managers, which tolerate less than one does. */
+export function twoManagersRemarks(nodes: readonly Node[]): readonly string[] {
+  const names = nodes
+    .filter(({ spec }) => spec.role === "manager")
+    .map(nodeName)
+    .sort();
+  if (names.length !== 2) return [];
+  return [
+    `the cluster has two managers, ${names.join(" and ")}, and accepts no change if either fails. Add a third one with 'docker node promote', or keep one with 'docker node demote'`,
+  ];
+}

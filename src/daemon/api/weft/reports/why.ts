@@ -4,6 +4,7 @@ import { defined, present } from "../../../../base/data/defined.ts";
 import type { Cause } from "../../../../manager/causes/cause.ts";
 import { deployStateOf } from "../../../../manager/causes/deploy-state.ts";
 import { diagnoser } from "../../../../manager/causes/diagnosis.ts";
+import { twoManagersRemarks } from "../../../../manager/causes/nodes/manager-causes.ts";
 import { managerCause, nodeCauses } from "../../../../manager/causes/nodes/node-causes.ts";
 import {
   replacementRemarks,
@@ -73,6 +74,7 @@ export function getWhy({ context, query }: ApiCall): Answer {
         ...silenceRemarks(nodes, nowMs),
         ...replacementRemarks(tasksOfNodes, nowMs).map(({ problem }) => problem),
         ...subnetRemarks(nodes),
+        ...twoManagersRemarks(nodes),
         ...(exposure ? [`${exposure.problem}. To encrypt them, ${exposure.fix}`] : []),
       ],
     }),
