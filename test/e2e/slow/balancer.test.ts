@@ -76,6 +76,7 @@ describe("load balancers", { skip }, () => {
     await swarm.form();
     [balancer, client] = [lab.client(1), lab.client(2)];
     guide = new Guide("guides/balancing.md#straight-to-the-tasks,a-balancer-as-a-service", lab, {
+      operator: "n1",
       repeat: /^weft lb/,
     });
   });

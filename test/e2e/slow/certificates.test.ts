@@ -66,6 +66,7 @@ describe("certificates of host names", { skip }, () => {
     );
     writeFileSync(client.path(ROOTS), [authority.root, ...roots].join(""));
     guide = new Guide("guides/https.md", swarm.lab, {
+      operator: "n1",
       env: { CURL_CA_BUNDLE: ROOTS },
       replace: {
         store: "shop",

@@ -8,6 +8,7 @@ import type { Machine } from "../../../src/lab/machine.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
 import { TRAEFIK } from "../../soak/stacks/places.ts";
+import { sshdUnavailable } from "../../support/lab-laptop.ts";
 import { Guide } from "../../support/manual/guide.ts";
 import { Swarm, weft } from "../../support/swarm.ts";
 import { hasWireGuard } from "../../support/wireguard.ts";
@@ -34,6 +35,7 @@ describe("host names", { skip: (await labUnavailable()) ?? false }, () => {
     swarm = await Swarm.create({ hosts: 2, images: ["nginx", "node"], ipv6: true });
     [n1, n2] = [swarm.host(1), swarm.host(2)];
     guide = new Guide("guides/host-names.md", swarm.lab, {
+      operator: "n1",
       replace: { hello: "shop" },
     });
     if (!(await hasWireGuard())) return;
@@ -180,7 +182,7 @@ describe("host names", { skip: (await labUnavailable()) ?? false }, () => {
     await swarm.remove("web_site", "web_api");
   });
 
-  const skip = !existsSync(TRAEFIK) && "Traefik is not installed";
+  const skip = sshdUnavailable() ?? (!existsSync(TRAEFIK) && "Traefik is not installed");
   it("loses no request in a move from Traefik", { skip }, () => moveFromTraefik(swarm));
 
   it("gives a running service a name, and the task its client's address", async () => {

@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
+import { EXECUTABLE } from "../../../src/commands/cli/options/common-options.ts";
 import type { Host } from "../../../src/lab/host.ts";
 import { Lab } from "../../../src/lab/lab.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
@@ -67,11 +68,15 @@ describe("lost managers", { skip: (await labUnavailable()) ?? false }, () => {
       assert.equal(await writeConfig(first, `c${at}`), undefined);
     savedConfigs = await configsAt(first);
 
-    const replace = { "/root": directory };
-    managers = new Guide("operate/managers.md", lab, { replace });
+    managers = new Guide("operate/managers.md", lab, { replace: { "/root": directory } });
     backups = new Guide("operate/backups.md", lab, {
+      operator: "n1",
       machines: { n4: "n2" },
-      replace: { ...replace, "192.168.99.103": lab.host(2).ipv6 },
+      replace: {
+        "/root/": "",
+        "cluster.backup": `${directory}/cluster.backup`,
+        "192.168.99.103": lab.host(2).ipv6,
+      },
     });
     await backups.run("Back up the cluster");
 
@@ -179,12 +184,14 @@ describe("lost managers", { skip: (await labUnavailable()) ?? false }, () => {
     const manager = lab.host(2);
     await manager.dockerOk(["node", "promote", "n3"]);
     await managersAre(manager, { n2: "Leader", n3: "Reachable" });
+    assert.match((await manager.exec([EXECUTABLE, "why"])).stdout, /two managers, n2 and n3/);
     await manager.dockerOk(["service", "update", "--constraint-rm=node.hostname==n3", "web-n3"]);
     assert.match(
       await lab.host(3).dockerOk(["node", "ps", "--filter=desired-state=running"]),
       /web-n3/,
     );
     const guide = new Guide("operate/hosts.md#remove-a-host", lab, {
+      operator: "n1",
       machines: { n1: "n2" },
       repeat: /^docker info/,
     });

@@ -6,6 +6,7 @@ import { Lab } from "../../../src/lab/lab.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { BY_SYSTEMD } from "../../soak/cluster.ts";
 import { shutDown } from "../../soak/operator/hosts.ts";
+import { sshdUnavailable } from "../../support/lab-laptop.ts";
 import { unharmed } from "../../support/load.ts";
 import { Guide } from "../../support/manual/guide.ts";
 import { Swarm, weft } from "../../support/swarm.ts";
@@ -15,7 +16,7 @@ const PAGE = "operate/hosts.md#patch-and-reboot-the-hosts";
 const FLOATING = "192.168.99.50";
 
 test("a round of patches loses no row and no request", {
-  skip: (await labUnavailable()) ?? false,
+  skip: (await labUnavailable()) ?? sshdUnavailable() ?? false,
 }, async () => {
   await using swarm = new Swarm(
     await Lab.create({ hosts: 3, clients: 1, images: ["nginx", "postgres"] }),

@@ -44,7 +44,7 @@ describe("weft rebalance", { skip: (await labUnavailable()) ?? false }, () => {
     await swarm.create("db", "--replicas", "2", "--mount", "src=db,dst=/data", ...SLEEP);
     await setN2("active");
     await swarm.answering(8080);
-    const expected = example(/^n1# weft rebalance\n([^`]+)\n```/m).split("\n");
+    const expected = example(/^\$ weft rebalance\n([^`]+)\n```/m).split("\n");
     const planned = await rebalance("--dry-run");
     assert.deepEqual(planned.stdout.trim().split("\n"), expected.slice(0, -2));
     const urls = swarm.hosts.map(({ ip }) => `http://${ip}:8080/`);

@@ -82,7 +82,10 @@ describe("the choice of a task", { skip }, () => {
 
   it("each node uses its zone's task, and follows a changed node label", async () => {
     const replace = { "--name near": "--name web", "8084:80": "8080:80" };
-    await new Guide("guides/balancing.md#near-tasks", swarm.lab, { replace }).finish();
+    await new Guide("guides/balancing.md#near-tasks", swarm.lab, {
+      operator: "n1",
+      replace,
+    }).finish();
     const tasks = await swarm.forwarding("web");
     const [east, west] = [false, true].map((isWest) =>
       nameOf(tasks.find(({ host }) => (host.name === "n3") === isWest) ?? assert.fail()),

@@ -18,6 +18,8 @@ export interface GuideOptions {
   readonly replace?: Readonly<Record<string, string | (() => Promise<string>)>>;
   /** Machines of the page, and the ones that type their commands. The laptop's context names the page's n1. */
   readonly machines?: Readonly<Record<string, string>>;
+  /** For a test that continues on this host: it types the laptop's commands, except those of a mere client. */
+  readonly operator?: string;
   /** Commands that cannot run in a lab. */
   readonly skip?: RegExp;
   /** Further commands that are repeated until they print what the page shows. */
@@ -87,11 +89,13 @@ export class Guide {
 
   async #take(step: Step): Promise<void> {
     this.#done.add(step);
-    const { skip, repeat } = this.#options;
+    const { skip, repeat, operator } = this.#options;
     if (step.kind === "file") return this.write(step.name, await this.#replaced(step.text));
     if (skip?.test(step.text)) return;
     const text = await this.#replaced(step.text);
-    const command = { ...step, text, output: await this.#replaced(step.output) };
+    const isOperators = step.machine === "c1" && !/^(curl|dig) /.test(text);
+    const machine = isOperators ? (operator ?? step.machine) : step.machine;
+    const command = { ...step, machine, text, output: await this.#replaced(step.output) };
     const isRepeated = QUERY.test(step.text) || repeat?.test(step.text);
     const type = () => this.#type(command);
     await traced(`${step.machine}# ${step.text}`, () =>

@@ -36,7 +36,7 @@ A flag that may be given more than once is a list or one string in the file, and
       "no-flow-offload": true
     }
 
-\`weft doctor\`, \`keeper\`, \`docker-socket\`, \`reset\`, \`backup\`, \`restore\` and \`repair\` read the same file. Commands that only ask the daemon, such as \`weft mesh\`, [find it as \`docker\` does](platforms.md#which-cluster-the-weft-command-asks).
+\`weft doctor\`, \`keeper\`, \`docker-socket\`, \`reset\`, \`backup\`, \`restore\` and \`repair\` read the same file. Commands that only ask the daemon, such as \`weft mesh\`, [find it as \`docker\` does](../operate/laptop.md#which-cluster-a-command-asks).
 Restart the daemon after a change: \`systemctl restart weft\`. Ports, tasks and connections continue.
 `;
 }
@@ -55,9 +55,11 @@ An empty value, as from an unset variable, is the same as no label. Only ${label
 [Headers](../guides/host-names.md#headers) have exceptions to both rules.
 \`docker service inspect\` may show a value without its quotes, and leave out an empty label.
 
-A wrong value is refused. A service that already has one can be updated, and \`weft why\` warns of it.
-Such a label counts as absent, except where that is unsafe. A wrong limit closes its port to other hosts, and a wrong \`weft.http.*\` gives no route.
-A wrong \`weft.schedule\` starts no run, and a wrong \`weft.failover.after\` means \`never\`.
+A wrong value is refused. If a service has stored one earlier, \`weft why\` warns of it, and updates still work. Weft ignores that label, with these exceptions:
+
+- A wrong limit on clients closes its port to other hosts.
+- A wrong \`weft.http.*\` gives no route, and a wrong \`weft.schedule\` starts no run.
+- A wrong \`weft.failover.after\` means \`never\`.
 
 ## Service labels
 
