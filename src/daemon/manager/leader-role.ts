@@ -38,6 +38,8 @@ export interface LeaderComponents {
   readonly others: OtherManagers;
   /** Most of several managers have chosen this one, so its store has their last changes. */
   readonly isElected: boolean;
+  /** The store comes from a backup, a repair or a forced cluster, so it may lack the last changes. */
+  readonly mayBeOld: boolean;
   /** The store in etcd. Undefined on the only manager. */
   readonly replicated: () => ReplicatedStore | undefined;
   /** Whether the store is in etcd, or is being copied there. */
@@ -119,7 +121,8 @@ export class LeaderRole implements Startable {
 
   async start(): Promise<void> {
     this.#loops = startControlLoops({ ...this.#components, hostRoutes: readHostRoutes });
-    await this.dispatcher.start({ isElected: this.#components.isElected });
+    const { isElected, mayBeOld } = this.#components;
+    await this.dispatcher.start({ isElected, mayBeOld });
     await this.gossipKeys.start();
     this.tunnelKeys.start();
     this.rootRotator.start();

@@ -18,6 +18,7 @@ import type { ReplicatedStore } from "../../manager/etcd/replicated-store.ts";
 import { AutomaticCopies } from "../../manager/store/automatic-copies.ts";
 import type { DriverStore } from "../../manager/store/driver-store.ts";
 import { storeDirectory } from "../../manager/store/open-store.ts";
+import { RestoredMark } from "../../manager/store/restored-mark.ts";
 import type { Store } from "../../manager/store/store.ts";
 import type { StoreKeys } from "../../manager/store/store-keys.ts";
 import { JOIN_CALL_MS_MAX } from "../../shared/certificates/join.ts";
@@ -371,6 +372,7 @@ export class ManagerRole implements Startable {
     this.#phase = nextPhase(this.#phase, { kind: "elected" });
     // A move to SQLite can end after the stop.
     if (this.#phase.kind !== "taking over") return;
+    const restored = new RestoredMark(storeDirectory(this.#init.dataDir));
     const leader = new LeaderRole({
       ...this.#components,
       store: this.#readable(),
@@ -378,6 +380,7 @@ export class ManagerRole implements Startable {
       others: this.#others,
       nodeID: this.#init.certificates.identity.nodeID,
       isElected: this.#store.replicated !== undefined && !this.#isForced,
+      mayBeOld: this.#isForced || restored.isSet,
       replicated: () => this.#store.replicated,
       usesEtcd: () => this.#store.usesEtcd,
       onAlone: () => void this.#shrink(),
@@ -387,6 +390,7 @@ export class ManagerRole implements Startable {
     try {
       await leader.start();
       this.#isForced = false;
+      restored.clear();
     } catch (error) {
       await leader.stop();
       throw error;

@@ -8,6 +8,7 @@ import type { Logger } from "../../base/logger.ts";
 import { StoreBackendFile } from "../../manager/etcd/store-backend-file.ts";
 import { openStore, storeDirectory } from "../../manager/store/open-store.ts";
 import { repairStore, type StoreRepair } from "../../manager/store/repair-store.ts";
+import { RestoredMark } from "../../manager/store/restored-mark.ts";
 import { isLocked, StoreKeys } from "../../manager/store/store-keys.ts";
 import { advertisedHostOf } from "../host/advertised-address.ts";
 import { SavedStateFile } from "../life/saved-state.ts";
@@ -41,7 +42,9 @@ export async function repairCluster(
     const unlockKey = isLocked(directory) ? await init.unlockKey() : undefined;
     const keys = StoreKeys.load(directory, unlockKey);
     const repair = await repairStore(directory, clock.now(), keys);
-    if (repair !== undefined) await restoreOwnNode(init, keys);
+    if (repair === undefined) return undefined;
+    new RestoredMark(directory).set();
+    await restoreOwnNode(init, keys);
     return repair;
   } finally {
     lock.release();

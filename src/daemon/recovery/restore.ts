@@ -7,7 +7,8 @@ import { lockFile } from "../../base/disk/lock.ts";
 import { refuseUnreadable } from "../../base/disk/user-files.ts";
 import { ConflictError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
-import { openStore } from "../../manager/store/open-store.ts";
+import { openStore, storeDirectory } from "../../manager/store/open-store.ts";
+import { RestoredMark } from "../../manager/store/restored-mark.ts";
 import { keepOnlyManager } from "../manager/manager-changes.ts";
 import { CONTENT } from "./backup-archive.ts";
 import { type CheckedBackup, unpackChecked } from "./backup-check.ts";
@@ -67,6 +68,7 @@ export async function continueFromBackup(
   init: Pick<RestoreInit, "dataDir" | "clock" | "log">,
   { nodeID, isLocked }: { readonly nodeID: string; readonly isLocked: boolean },
 ): Promise<void> {
+  new RestoredMark(storeDirectory(init.dataDir)).set();
   // A locked manager drops the other managers when it is unlocked.
   if (isLocked) return;
   const store = await openStore(init);

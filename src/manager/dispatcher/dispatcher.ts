@@ -179,12 +179,12 @@ export class Dispatcher implements Startable {
    * After an election the stored states are recent, and hold while the nodes reconnect. The only manager, or a forced
    * one, may have been off for long, so it marks all nodes `unknown`.
    */
-  async start({ isElected = false } = {}): Promise<void> {
+  async start({ isElected = false, mayBeOld = false } = {}): Promise<void> {
     // Comes first. Any write starts a pass, which would otherwise expect no confirmations and release every stopping task.
     for (const node of this.#store.view().list("node")) this.#watchStored(node, isElected);
     this.#unsubscribe = this.#store.subscribe((event) => this.#onEvent(event));
     try {
-      if (!isElected) await markAllUnknown(this.#store);
+      if (!isElected) await markAllUnknown(this.#store, { mayBeOld });
       await this.#attachments.releaseOrphans();
     } catch (error) {
       // The manager starts in spite of a full disk. Nodes that do not return are detected by their silence.

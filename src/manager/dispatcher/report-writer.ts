@@ -271,7 +271,7 @@ function writeReport(tx: Transaction, report: NodeReport): void {
     const isAsBefore = reported.description?.runtimeProblem === runtimeProblem;
     const status = isAsBefore ? node.status : statusOfReachable(reported);
     tx.put("node", { ...reported, status });
-    if (description !== undefined) takeReport(tx, node, description.copyRecords);
+    if (description !== undefined) takeReport(tx, node, description);
   }
 }
 

@@ -4,16 +4,22 @@ import type { Clock } from "../../base/clock.ts";
 import { onceForEach } from "../../base/data/memo.ts";
 import { Reconciler, type Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
+import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
 import type { Task } from "../../shared/cluster/objects.ts";
 import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
-import { mountedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
+import {
+  followedVolumesOf,
+  hasCopy,
+  hasDirectories,
+} from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Change, Store, Transaction } from "../store/store.ts";
 import { withRequiredVolumes } from "./closed-copies.ts";
+import { dismiss } from "./dismissals.ts";
 import { hasJobWritten } from "./job-claims.ts";
 import { isOnItsWay, isUsing, isWriting, planClaims } from "./plan-claims.ts";
-import { retireEarlierNodes } from "./rejoined-hosts.ts";
+import { laterNodeOf } from "./rejoined-hosts.ts";
 import { callReaders, updateSpareCopies } from "./spare-copies.ts";
-import { putClaims } from "./volume-claim-writes.ts";
+import { putClaims, putSpare } from "./volume-claim-writes.ts";
 import { placedClaims } from "./volume-claims.ts";
 
 export interface ClaimKeeperComponents {
@@ -61,6 +67,18 @@ export class ClaimKeeper implements Startable {
   }
 }
 
+/** A host's earlier node never returns. So no slot waits for its tasks, and no task for the copies in its last list. */
+function retireEarlierNodes(tx: Transaction): void {
+  for (const old of tx.list("node").filter((each) => nodeStateOf(each).kind !== "ready")) {
+    const again = laterNodeOf(tx, old);
+    if (again === undefined) continue;
+    for (const task of tx.tasksOfNode(old.id))
+      if (isWanted(task) && followedVolumesOf(task).length > 0) dismiss(tx, task);
+    for (const volume of old.description?.localVolumes ?? [])
+      if (hasCopy(again, volume) === true) putSpare(tx, volume, old.id);
+  }
+}
+
 /** A task that waits on its node starts when the user gives up the copy, or changes the policy. */
 function updateRequiredVolumes(tx: Transaction): void {
   const changed = tx.list("node").flatMap((node) =>
@@ -82,7 +100,7 @@ function concerns(change: Change): boolean {
     return spec?.taskTemplate?.containerSpec?.mounts !== undefined;
   }
   if (change.kind !== "task" || change.action !== "update") return false;
-  if (mountedVolumesOf(change.object).length === 0) return false;
+  if (!hasDirectories(change.object)) return false;
   return [isWanted, isOnItsWay, isUsing, isWriting, hasJobWritten].some(
     (is) => is(change.object) !== is(change.old),
   );

@@ -1,14 +1,20 @@
 /** The copies that no task may use or create, whether it follows its volumes or not. Pure. */
 
-import { present } from "../../base/data/defined.ts";
-import type { CopyWriter, Node, Task, VolumeClaim } from "../../shared/cluster/objects.ts";
+import { defined, present } from "../../base/data/defined.ts";
+import { onceForEach } from "../../base/data/memo.ts";
+import type { CopyWriter, Labels, Node, StoredRecord, Task } from "../../shared/cluster/objects.ts";
 import { sameValue } from "../../shared/cluster/same-value.ts";
+import { isBoundPath } from "../../shared/cluster/volumes/copy-records.ts";
 import {
+  directoriesOn,
+  followsVolumes,
+  hasCopy,
+  hasFiles,
   hasVolume,
   mountedVolumesOf,
-  mountedVolumesOn,
 } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store/store.ts";
+import { isWorthKeeping, lossesOn } from "./losses.ts";
 import { freezeOf, isCopier, markOf, sentVolumesOf } from "./move-marks.ts";
 import { recordsOn } from "./stored-records.ts";
 import { claimsOn, serviceOf } from "./volume-claims.ts";
@@ -25,45 +31,88 @@ export function closedCopyOn(snapshot: Snapshot, task: Task, node: Node): Closed
   if (mark && !isCopier(snapshot, task)) return { volume: mark.volume, state: mark.state };
   const frozen = freezeOf(snapshot, task, node.id)?.volumes[0];
   if (frozen !== undefined) return { volume: frozen, state: "moving" };
-  const volume = requiredVolumesOn(snapshot, task, node).find(
-    (name) => hasVolume(node, name) === false,
-  );
+  const { volumes, files, shares } = requiredOn(snapshot, task, node);
+  // Only the node knows whether a volume that it has yet to create would be on shared storage.
+  const volume =
+    volumes.find((name) => hasVolume(node, name) === false) ??
+    files.find((name) => hasCopy(node, name) === false) ??
+    shares.find((name) => hasFiles(node, name) === false && !hasCopy(node, name));
   return volume === undefined ? undefined : { volume, state: "missing" };
 }
 
-/** The node checks these volumes itself. One may vanish after the task's assignment, as in a reboot. */
+/** The node checks these itself. Files may vanish after the task's assignment, as in a reboot. */
 export function withRequiredVolumes(snapshot: Snapshot, task: Task, node: Node): Task {
-  const requiredVolumes = requiredVolumesOn(snapshot, task, node);
-  if (sameValue(requiredVolumes, task.requiredVolumes ?? [])) return task;
-  const { requiredVolumes: _before, ...rest } = task;
-  return { ...rest, ...present({ requiredVolumes }) };
+  const { volumes, files, shares } = requiredOn(snapshot, task, node);
+  const { requiredVolumes, requiredFiles, requiredShares, ...rest } = task;
+  const required = present({
+    requiredVolumes: volumes,
+    requiredFiles: files,
+    requiredShares: shares,
+  });
+  const isSame = sameValue(required, defined({ requiredVolumes, requiredFiles, requiredShares }));
+  return isSame ? task : { ...rest, ...required };
+}
+
+/** The volumes that must exist, and the directories that must not be empty: on the node's disks, and on shared storage. */
+function requiredOn(
+  snapshot: Snapshot,
+  task: Task,
+  node: Node,
+): Record<"volumes" | "files" | "shares", readonly string[]> {
+  // If the Engine created the sender's volume, the move would overwrite an old copy with an empty one.
+  if (isCopier(snapshot, task)) {
+    const volumes = sentVolumesOf(snapshot, task) ?? [];
+    return { volumes, files: volumes.filter((name) => claimsOn(node).has(name)), shares: [] };
+  }
+  const names = directoriesOn(node, task);
+  if (names.length === 0) return { volumes: [], files: [], shares: [] };
+  const records = [...recordsOn(node).filter(isWorthKeeping), ...lossesOn(snapshot, node)];
+  const files = names.filter((name) => isAwaited(snapshot, task, node, name, records));
+  return {
+    volumes: files.filter((name) => !isBoundPath(name)),
+    files,
+    shares: names.filter((name) => isOfShare(snapshot, task, node, name)),
+  };
 }
 
 /** The Engine creates a missing volume for any container. A service that stays would take that for its data. */
-function requiredVolumesOn(snapshot: Snapshot, task: Task, node: Node): readonly string[] {
-  // If the Engine created the sender's volume, the move would overwrite an old copy with an empty one.
-  if (isCopier(snapshot, task)) return sentVolumesOf(snapshot, task) ?? [];
-  if (mountedVolumesOf(task).length === 0) return [];
-  const stays = (writer: VolumeClaim) => {
-    const labels = serviceOf(snapshot, writer)?.spec.labels;
+function isAwaited(
+  snapshot: Snapshot,
+  task: Task,
+  node: Node,
+  name: string,
+  records: readonly StoredRecord[],
+): boolean {
+  const stays = (writer: Pick<CopyWriter, "service">, ifRemoved?: Labels) => {
+    const labels = serviceOf(snapshot, writer)?.spec.labels ?? ifRemoved;
     return labels !== undefined && staysWithVolumes(snapshot, labels);
   };
-  // A global service has no claims. Each of its copies is the data of that node's task.
-  // A removed one may be this task's service under its earlier name.
+  // Global services and bind mounts have no claims. A removed writer may be this task's service under its earlier name.
   const isAwaitedBy = (writer: CopyWriter) =>
-    writer.slot === undefined &&
-    staysWithVolumes(
-      snapshot,
-      (serviceOf(snapshot, writer)?.spec ?? task.serviceAnnotations).labels,
-    );
-  const ofGlobals = recordsOn(node).filter(
-    ({ isMissing, loss, writers }) => (!isMissing || loss === "open") && writers.some(isAwaitedBy),
-  );
-  return mountedVolumesOn(node, task).filter(
-    (name) =>
-      ofGlobals.some(({ volume }) => volume === name) ||
-      claimsOn(node)
-        .get(name)
-        ?.some((claim) => claim.wasListed && stays(claim)),
+    (writer.slot === undefined || isBoundPath(name)) &&
+    stays(writer, task.serviceAnnotations.labels);
+  const claims = claimsOn(node).get(name) ?? [];
+  return (
+    claims.some((claim) => claim.wasListed && stays(claim)) ||
+    records.some((it) => it.volume === name && !it.isShared && it.writers.some(isAwaitedBy))
   );
 }
+
+/** Whether the task's service has had the directory on shared storage. A global one may differ from node to node. */
+function isOfShare(snapshot: Snapshot, task: Task, node: Node, name: string): boolean {
+  if (!followsVolumes(task.serviceAnnotations.labels)) return false;
+  const ofName = (each: Node) => recordsOn(each).filter(({ volume }) => volume === name);
+  const isOfService = (record: StoredRecord) =>
+    record.isShared === true &&
+    isWorthKeeping(record) &&
+    record.writers.some(({ service }) => service === task.serviceAnnotations.name);
+  if (ofName(node).length > 0 || task.slot === undefined) return ofName(node).some(isOfService);
+  return sharesAmong(snapshot.list("node")).get(name)?.some(isOfService) === true;
+}
+
+const sharesAmong = onceForEach((nodes: readonly Node[]) =>
+  Map.groupBy(
+    nodes.flatMap(recordsOn).filter(({ isShared }) => isShared),
+    ({ volume }) => volume,
+  ),
+);

@@ -3,9 +3,16 @@
 import { defined } from "../../base/data/defined.ts";
 import { onceForEach } from "../../base/data/memo.ts";
 import type { Node, VolumeClaim, VolumePlace } from "../../shared/cluster/objects.ts";
-import { hasVolume, isInMemory } from "../../shared/cluster/volumes/local-volumes.ts";
+import {
+  hasCopy,
+  hasFiles,
+  hasVolume,
+  isInMemory,
+  isSharedOn,
+} from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store/store.ts";
 import { markOf } from "./move-marks.ts";
+import { recordOn } from "./stored-records.ts";
 import {
   leftCopiesOf,
   locationOf,
@@ -19,13 +26,13 @@ export type CopyState =
   | "current"
   /** A replica has written it, and uses another copy. */
   | "diverged"
-  /** A replica has its data here, and the node does not list the volume. */
+  /** A replica has its data here, and the volume is gone or has lost its files. */
   | "missing"
   /** The source of a complete move. */
   | "stale"
   /** The target of an incomplete move. */
   | "partial"
-  /** It holds no task: it lies in memory, only readers have used it, or a user has given it up. */
+  /** It holds no task: it is empty, lies in memory or on shared storage, only readers have used it, or a user has given it up. */
   | "spare"
   /** The node lists it, and no replica is known to have written it. */
   | "unknown";
@@ -67,12 +74,19 @@ function stateOf(
 ): CopyState {
   const mark = node && markOf(snapshot, volume, node);
   if (mark !== undefined) return mark.state;
-  if (isInMemory(node, volume)) return "spare";
+  if (isInMemory(node, volume) || isSharedOn(node, volume)) return "spare";
   if (claims.length === 0) {
     if (leftBy.some(({ place }) => place.isUnknown !== true)) return "diverged";
-    return spareStateOf(node, volume) === undefined ? "unknown" : "spare";
+    const isEmpty = node !== undefined && hasFiles(node, volume) === false;
+    return isEmpty || spareStateOf(node, volume) !== undefined ? "spare" : "unknown";
   }
-  return node !== undefined && hasVolume(node, volume) === false ? "missing" : "current";
+  return node !== undefined && hasCopy(node, volume) === false ? "missing" : "current";
+}
+
+/** Whether the node has seen files in the copy that no task has written. */
+export function isUsersCopy({ state, node, volume }: Copy): boolean {
+  if (state !== "unknown" || node === undefined) return false;
+  return hasFiles(node, volume) === true && recordOn(node, volume) === undefined;
 }
 
 /** Whether a move keeps tasks from the copy. */

@@ -5,8 +5,10 @@ import { isWritable } from "../../shared/cluster/tasks/failover.ts";
 import { isInPhase } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   followedVolumesOf,
+  hasFiles,
   hasVolume,
   isInMemory,
+  isSharedOn,
   writtenVolumesOf,
 } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store/store.ts";
@@ -20,7 +22,14 @@ import {
 } from "./volume-claims.ts";
 
 /** The reasons to choose a copy. A later one only decides between nodes that are equal in all earlier ones. */
-const REASONS = ["own data", "another's data", "a writer's use", "listed", "no data"] as const;
+const REASONS = [
+  "own data",
+  "another's data",
+  "a writer's use",
+  "listed",
+  "no data",
+  "empty",
+] as const;
 type Reason = (typeof REASONS)[number];
 
 /** Equally good nodes. */
@@ -28,6 +37,8 @@ export interface Rank {
   readonly nodes: readonly Node[];
   /** Whether their disks have data for the task, or are about to get it. */
   readonly hasData: boolean;
+  /** False if they only have an empty volume, which a user may have created with its options. */
+  readonly isAwaited: boolean;
 }
 
 /** The tasks that the scheduler has placed since its snapshot. */
@@ -79,7 +90,12 @@ export function rankedNodes(
       ];
     });
     const counts = REASONS.map((reason) => reasons.filter((it) => it === reason).length);
-    return { node, counts, hasData: reasons.some((reason) => reason !== "no data") };
+    return {
+      node,
+      counts,
+      hasData: reasons.some((reason) => reason !== "no data" && reason !== "empty"),
+      isAwaited: reasons.some((reason) => reason !== "empty"),
+    };
   });
   const ranked = candidates
     .filter(({ counts }) => counts.some((count) => count > 0))
@@ -90,6 +106,7 @@ export function rankedNodes(
   return Array.from(Map.groupBy(ranked, ({ counts }) => counts.join()).values(), (group) => ({
     nodes: group.map(({ node }) => node),
     hasData: group.some(({ hasData }) => hasData),
+    isAwaited: group.some(({ isAwaited }) => isAwaited),
   }));
 }
 
@@ -107,7 +124,7 @@ function* reasonsFor(
   task: Task,
   { volume, isWritten, node, copy, hasUser }: Candidate,
 ): Iterable<Reason> {
-  if (isUnusable(copy?.state)) return;
+  if (isUnusable(copy?.state) || isSharedOn(node, volume)) return;
   const claims = copy?.state === "current" ? copy.claims : [];
   const own = claimsMadeBy(task).find((claim) => claim.volume === volume);
   if (own !== undefined && claims.length > 0 && claimKeysOn(node).has(claimKeyOf(own)))
@@ -128,7 +145,9 @@ function* reasonsFor(
     hasUser((user) => isOther(user) && writtenVolumesOf(user).includes(volume))
   )
     yield "a writer's use";
-  if (isListed === true && copy?.state !== "spare") yield "listed";
+  const isEmpty = hasFiles(node, volume) === false;
+  if (isListed === true && !isEmpty && copy?.state !== "spare") yield "listed";
+  if (isEmpty && !isOfReplica && spareStateOf(node, volume) === undefined) yield "empty";
   // Readers that come before their writer gather on one node, where it joins them.
   const gathers = isOfReplica && !isWritten && writtenBy(snapshot.list("service")).has(volume);
   if (gathers || hasUser(isOther)) yield "no data";

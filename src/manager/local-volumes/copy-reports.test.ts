@@ -58,7 +58,7 @@ async function restarted(): Promise<SimulatedCluster> {
   await deploy(cluster, "db");
   await report(cluster, "n1", written("a", 1));
   const [task = assert.fail()] = cluster.running("db");
-  await cluster.restart(() => markAllUnknown(cluster.store));
+  await cluster.restart(() => markAllUnknown(cluster.store, { mayBeOld: true }));
   await cluster.endTask(task.id, "failed");
   return cluster;
 }
@@ -124,7 +124,7 @@ test("the exits past a silent node name their price, and its copy is no leftover
   };
   assert.match(diagnosis(), /also exists on n2, where no task uses it/);
   const [task = assert.fail()] = cluster.running("db");
-  await cluster.restart(() => markAllUnknown(cluster.store));
+  await cluster.restart(() => markAllUnknown(cluster.store, { mayBeOld: true }));
   await cluster.endTask(task.id, "failed");
   await report(cluster, "n1", written("a", 1), HELD);
   assert.match(diagnosis(), /return data n1'\. Any newer data on n2 then stays behind/);
@@ -139,7 +139,7 @@ test("a node that was already down holds only a replica that has left its stored
   await cluster.changeNode("n2", { state: "down" });
   const restart = async (...held: VolumeWriter[]) => {
     const tasks = cluster.running("db");
-    await cluster.restart(() => markAllUnknown(cluster.store));
+    await cluster.restart(() => markAllUnknown(cluster.store, { mayBeOld: true }));
     for (const { id } of tasks) await cluster.endTask(id, "failed");
     await report(cluster, "n1", written("a", 1), ...held);
   };
@@ -164,7 +164,7 @@ test("a node that was already down holds a replica that was stopped in the store
   await deploy(cluster, "db");
   await scale(cluster, "db", 0);
   await cluster.changeNode("n2", { state: "down" });
-  await cluster.restart(() => markAllUnknown(cluster.store));
+  await cluster.restart(() => markAllUnknown(cluster.store, { mayBeOld: true }));
   await report(cluster, "n1", written("a", 1));
   await scale(cluster, "db", 1);
   assert.match(outcome(cluster).join(), /^,the task waits for a report from n2/);
@@ -200,7 +200,7 @@ for (const [what, end, spread] of [
   test(`a new service waits only for a node that was up, until ${what}`, async () => {
     await using cluster = await stayingCluster(["n1", "n2", "n3"]);
     await cluster.changeNode("n3", { state: "down" });
-    await cluster.restart(() => markAllUnknown(cluster.store));
+    await cluster.restart(() => markAllUnknown(cluster.store, { mayBeOld: true }));
     await report(cluster, "n1");
     await deploy(cluster, "db");
     assert.match(outcome(cluster).join(), /^,the task waits for a report from n2 after/);
@@ -230,13 +230,6 @@ test("a scheduled job does not wait for the report of a dead node", async () => 
   ]);
   await cluster.advance(60_000);
   assert.equal(cluster.spread("backup"), "n1:1");
-});
-
-test("a node of 0.6.0 takes a replica by its assignments, and proves no copy stale", async () => {
-  await using cluster = await restarted();
-  await report(cluster, "n1", written("a", 1));
-  await connect(cluster, "n2", { localVolumes: ["data"] }, [{ ...HELD, madeAt: 1_000_000 }]);
-  assert.deepEqual(outcome(cluster), ["n2:1", `${OTHER_WRITES} n1`]);
 });
 
 test("the stored record of a node that has returned to 0.6.0 proves nothing", async () => {
@@ -290,7 +283,10 @@ test("an added replica's copy is no problem, unless that replica has served alon
 
 for (const [policy, expected] of [
   ["stay", /^,.*volume data.* missing/],
-  ["leave", /^n1:1,the task may run without its data: volume data was replaced on n1$/],
+  [
+    "leave",
+    /^n1:1,the task may run without its data: volume data has lost its earlier files on n1$/,
+  ],
 ] as const) {
   test(`with ${policy}, a global service without its disk is not healthy until the user's choice`, async () => {
     await using cluster = await stayingCluster(["n1"]);
@@ -329,7 +325,7 @@ test("a global service starts afresh if its volume was deleted while no manager 
   await using cluster = await stayingCluster(["n1"]);
   const writers = [{ service: "db", serviceID: "removed", taskID: "a", turn: 1 }];
   await report(cluster, "n1", { ...written("a", 1), writers });
-  await cluster.restart(() => markAllUnknown(cluster.store));
+  await cluster.restart(() => markAllUnknown(cluster.store, { mayBeOld: true }));
   await report(cluster, "n1", { ...written("a", 1), writers, isMissing: true, isDeleted: true });
   await deploy(cluster, "db", { mode: { global: {} } });
   assert.deepEqual(outcome(cluster), ["n1:1"]);

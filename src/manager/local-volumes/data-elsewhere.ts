@@ -3,7 +3,7 @@ import { onceForEach } from "../../base/data/memo.ts";
 import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
 import type { Task, VolumePlace } from "../../shared/cluster/objects.ts";
 import { hasEnded } from "../../shared/cluster/tasks/task-lifecycle.ts";
-import { hasVolume } from "../../shared/cluster/volumes/local-volumes.ts";
+import { hasCopy, hasFiles } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store/store.ts";
 import { claimKeyOf, claimsMadeBy, leftCopiesOf, type PlacedClaim } from "./volume-claims.ts";
 
@@ -25,12 +25,15 @@ export function dataElsewhere(
   const own = made && byKey.get(claimKeyOf(made));
   const exists = ({ place }: PlacedClaim) => {
     const node = snapshot.get("node", place.nodeID);
-    return node === undefined || hasVolume(node, volume) !== false;
+    if (node === undefined) return true;
+    const isEmpty = node.status.state === "ready" && hasFiles(node, volume) === false;
+    return !isEmpty && hasCopy(node, volume) !== false;
   };
   if (own !== undefined) {
     const written = [...leftCopiesOf(own.claim), ...(exists(own) ? [own.place] : [])];
     const elsewhere = written.filter(({ nodeID }) => nodeID !== task.nodeID);
-    if (elsewhere.length > 0) return elsewhere;
+    // A writer on its own copy lacks nothing, also if another service has a volume of that name.
+    if (elsewhere.length > 0 || isHere(own)) return elsewhere;
   }
   const { name } = task.serviceAnnotations;
   const all = byVolume.get(volume) ?? [];

@@ -14,16 +14,21 @@ import {
 import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { JOB_SLOT } from "../../shared/cluster/volumes/copy-records.ts";
 import {
+  hasCopy,
+  hasDirectories,
+  hasFiles,
   hasVolume,
   isInMemory,
   isLocalVolume,
+  isSharedOn,
   mountedVolumesOf,
+  writtenVolumesOf,
 } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store/store.ts";
 import { latestJobCopies } from "./job-claims.ts";
 import { markOf } from "./move-marks.ts";
 import { rejoinedPlace } from "./rejoined-hosts.ts";
-import { openLossesOn } from "./stored-records.ts";
+import { hasUsersFilesOf, isBlankOn, openLossesOn } from "./stored-records.ts";
 import { claimOn, withLeft, withoutOwnCopy } from "./volume-claim-writes.ts";
 import {
   claimKeyOf,
@@ -56,17 +61,25 @@ export function planClaims(
   snapshot: Snapshot,
   { isFirst, now }: ClaimsInit,
 ): readonly PlacedClaim[] {
-  const isOnDisk = ({ claim, place }: PlacedClaim) =>
-    !isInMemory(snapshot.get("node", place.nodeID), claim.volume);
+  const isOnDisk = ({ claim, place }: PlacedClaim) => {
+    const node = snapshot.get("node", place.nodeID);
+    return !isInMemory(node, claim.volume) && !isSharedOn(node, claim.volume);
+  };
   const exists = (each: PlacedClaim) =>
     isOnDisk(each) && isListedAt(snapshot, each.claim.volume, each.place) !== false;
   const uses = usesOf(snapshot, now).filter(exists);
   const writers = uses.filter(({ task }) => task.jobIteration === undefined && isWriting(task));
+  const used = new Set(uses.map(copyOf));
+  const isBlank = (each: PlacedClaim) =>
+    isBlankOn(snapshot.get("node", each.place.nodeID), each.claim.volume) &&
+    !used.has(copyOf(each));
   const kept = placedClaims(snapshot)
     .filter(isOnDisk)
     .map((each) => onRejoinedHosts(snapshot, each))
     .flatMap((each) =>
-      exists(each) || isMissed(snapshot, each, now) ? each : withoutOwnCopy(each.claim),
+      !isBlank(each) && (exists(each) || isMissed(snapshot, each, now))
+        ? each
+        : withoutOwnCopy(each.claim),
     );
   const claims = new Map(kept.map((each) => [claimKeyOf(each.claim), each]));
   const isOfReplica = ({ claim }: PlacedClaim) => hasReplica(snapshot, claim);
@@ -78,11 +91,15 @@ export function planClaims(
     const first = claimOn(writer.place, writer.claim);
     if (held === undefined) claims.set(key, isFirst ? first : withPassedOver(snapshot, first));
     else if (ofSlot.some(({ place }) => place.nodeID === held.place.nodeID)) continue;
-    else if (!taken.has(replicaCopyOf(writer))) claims.set(key, movedTo(writer.place, held, now));
+    else if (!taken.has(replicaCopyOf(writer))) {
+      const isCopied = hasUsersFilesOf(snapshot.get("node", writer.place.nodeID), held.claim);
+      const place = { ...held.place, ...present({ isCopied }) };
+      claims.set(key, movedTo(writer.place, { ...held, place }, now));
+    }
   }
   for (const key of writers.map(({ claim }) => claimKeyOf(claim)))
     claims.set(key, asRunning(snapshot, claims.get(key) as PlacedClaim));
-  for (const each of latestJobCopies(snapshot).filter(exists)) {
+  for (const each of latestJobCopies(snapshot).filter((it) => exists(it) && !isBlank(it))) {
     const key = claimKeyOf(each.claim);
     const held = claims.get(key);
     if (held === undefined) claims.set(key, claimOn({ ...each.place, firstUse: now }, each.claim));
@@ -113,7 +130,7 @@ function isListedAt(
   { nodeID }: VolumePlace,
 ): boolean | undefined {
   const node = snapshot.get("node", nodeID);
-  return node && hasVolume(node, volume);
+  return node && hasCopy(node, volume);
 }
 
 /** Whether a volume has vanished under its service. A user who removes the service first wants a fresh start. */
@@ -145,20 +162,22 @@ function asListed(
   const mounts = (task: Task) => isOnItsWay(task) && mountedVolumesOf(task).includes(volume);
   const others = left.flatMap(({ isMissing, ...other }): VolumePlace | [] => {
     const exists = isListedAt(snapshot, volume, other) ?? isMissing !== true;
-    if (other.nodeID === place.nodeID) return [];
+    const node = snapshot.get("node", other.nodeID);
+    if (other.nodeID === place.nodeID || isSharedOn(node, volume)) return [];
+    if (other.isCopied === true && node === undefined) return [];
     if (other.isUnknown === true)
       return exists && mayHaveData(snapshot, { claim, place: other }, claimed) ? other : [];
+    const isWritten = (task: Task) => isUsing(task) && writtenVolumesOf(task).includes(volume);
+    if (isBlankOn(node, volume) && !snapshot.tasksOfNode(other.nodeID).some(isWritten)) return [];
     if (exists) return other;
     // The volume that a new task creates there is another copy.
-    const mayReturn =
-      snapshot.get("node", other.nodeID) !== undefined &&
-      !snapshot.tasksOfNode(other.nodeID).some(mounts);
+    const mayReturn = node !== undefined && !snapshot.tasksOfNode(other.nodeID).some(mounts);
     return mayReturn ? { ...other, isMissing: true } : [];
   });
   return { claim: withLeft(withOwnListing(snapshot, { claim, place }), others), place };
 }
 
-/** Whether a copy without a record may have the claim's data. */
+/** Whether a copy that its node cannot look into may have the claim's data. */
 function mayHaveData(
   snapshot: Snapshot,
   other: PlacedClaim,
@@ -166,6 +185,7 @@ function mayHaveData(
 ): boolean {
   const { volume } = other.claim;
   const node = snapshot.get("node", other.place.nodeID);
+  if (node !== undefined && hasFiles(node, volume) !== undefined) return false;
   if (isInMemory(node, volume) || spareStateOf(node, volume) !== undefined) return false;
   return !claimed.has(copyOf(other)) && (node && markOf(snapshot, volume, node)) === undefined;
 }
@@ -179,11 +199,11 @@ function withOwnListing(snapshot: Snapshot, { claim, place }: PlacedClaim): Volu
   return { ...rest, ...present({ isAwaited: staysWithVolumes(snapshot, labels) }) };
 }
 
-/** Whether the task has a local volume and a node, and does not run yet. */
+/** Whether the task has a local volume or a bound path, has a node, and does not run yet. */
 export function isOnItsWay(task: Task): boolean {
   const { state } = task.status;
   const isStarting = isTaskStateAtLeast(state, "assigned") && !isTaskStateAtLeast(state, "running");
-  return isStarting && mountedVolumesOf(task).length > 0;
+  return isStarting && hasDirectories(task);
 }
 
 /** A job follows the replicas that write its volume. */

@@ -7,15 +7,8 @@ import {
   type Task,
   type VolumePlace,
 } from "../../shared/cluster/objects.ts";
-import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
-import {
-  followedVolumesOf,
-  hasVolume,
-  writtenVolumesOf,
-} from "../../shared/cluster/volumes/local-volumes.ts";
-import type { Snapshot, Transaction } from "../store/store.ts";
-import { dismiss } from "./dismissals.ts";
-import { putForgotten } from "./volume-claim-writes.ts";
+import { hasCopy, writtenVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
+import type { Snapshot } from "../store/store.ts";
 import { locationOf, spareStateOf } from "./volume-claims.ts";
 
 /** The other members with the place's name, the newest first. */
@@ -48,6 +41,18 @@ export function laterNodeOf(snapshot: Snapshot, old: Node): Node | undefined {
   return namesakesOf(snapshot, place).find((node) => isSameHost(snapshot, place, node));
 }
 
+/** The nodes under which the same host was a member before. */
+export function earlierNodesOf(snapshot: Snapshot, node: Node): readonly Node[] {
+  const namesakes = nodesByName(snapshot.list("node")).get(locationOf(node).name) ?? [];
+  return namesakes.filter(
+    (old) => old.id !== node.id && laterNodeOf(snapshot, old)?.id === node.id,
+  );
+}
+
+const nodesByName = onceForEach((nodes: readonly Node[]) =>
+  Map.groupBy(nodes, (node) => locationOf(node).name),
+);
+
 /** The place under its host's new node, if that lists a copy which none of its tasks has made. */
 export function rejoinedPlace(snapshot: Snapshot, volume: string, old: VolumePlace): VolumePlace {
   const hasMade = (task: Task) =>
@@ -55,21 +60,9 @@ export function rejoinedPlace(snapshot: Snapshot, volume: string, old: VolumePla
   const again = namesakesOf(snapshot, old).find(
     (node) =>
       isSameHost(snapshot, old, node) &&
-      hasVolume(node, volume) === true &&
+      hasCopy(node, volume) === true &&
       spareStateOf(node, volume) === undefined &&
       !snapshot.tasksOfNode(node.id).some(hasMade),
   );
   return again === undefined ? old : { ...old, nodeID: again.id };
-}
-
-/** A host's earlier node never returns. So no slot waits for its tasks, and no task for the copies in its last list. */
-export function retireEarlierNodes(tx: Transaction): void {
-  for (const old of tx.list("node").filter((each) => nodeStateOf(each).kind !== "ready")) {
-    const again = laterNodeOf(tx, old);
-    if (again === undefined) continue;
-    for (const task of tx.tasksOfNode(old.id))
-      if (isWanted(task) && followedVolumesOf(task).length > 0) dismiss(tx, task);
-    for (const volume of old.description?.localVolumes ?? [])
-      if (hasVolume(again, volume) === true) putForgotten(tx, volume, old.id);
-  }
 }

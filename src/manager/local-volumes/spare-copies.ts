@@ -6,6 +6,7 @@ import type { Node, SpareCopy, Task } from "../../shared/cluster/objects.ts";
 import { isInPhase, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   followedVolumesOf,
+  hasCopy,
   hasVolume,
   mountedVolumesOf,
   writtenVolumesOf,
@@ -60,11 +61,16 @@ export function callReaders(
     const home = tx.get("node", place.nodeID);
     if (home?.spec.availability !== "active") continue;
     for (const node of tx.list("node")) {
-      if (node.id === home.id || spareStateOf(node, claim.volume) !== "unwritten") continue;
+      if (node.id === home.id || !isUnwritten(node, claim.volume)) continue;
       for (const task of tx.tasksOfNode(node.id).filter(isUser))
         if (mayFollow(task, claim.volume, node, home)) dismiss(tx, task);
     }
   }
+}
+
+function isUnwritten(node: Node, volume: string): boolean {
+  const isEmpty = hasVolume(node, volume) === true && hasCopy(node, volume) === false;
+  return isEmpty || spareStateOf(node, volume) === "unwritten";
 }
 
 /** A task that has other data on its node stays there. */
@@ -72,7 +78,7 @@ function mayFollow(task: Task, volume: string, node: Node, home: Node): boolean 
   const volumes = followedVolumesOf(task).map(({ name }) => name);
   return (
     volumes.includes(volume) &&
-    volumes.every((name) => spareStateOf(node, name) === "unwritten") &&
+    volumes.every((name) => isUnwritten(node, name)) &&
     mayBeReplaced(task) &&
     meetsExpressions(task.spec.placement?.constraints, home)
   );

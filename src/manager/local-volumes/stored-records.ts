@@ -2,13 +2,18 @@
 import { present } from "../../base/data/defined.ts";
 import { onceForEach } from "../../base/data/memo.ts";
 import { COPY_RECORDS } from "../../shared/cluster/nodes/node-features.ts";
-import type { Node, StoredRecord, Task } from "../../shared/cluster/objects.ts";
+import type { Node, StoredRecord, Task, VolumeClaim } from "../../shared/cluster/objects.ts";
+import { keepsData } from "../../shared/cluster/tasks/failover.ts";
 import { lastTurnOf } from "../../shared/cluster/volumes/copy-records.ts";
-import { hasVolume, writtenVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
+import {
+  hasCopy,
+  hasDirectories,
+  writtenVolumesOf,
+} from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store/store.ts";
 import { sentVolumesOf } from "./move-marks.ts";
 
-/** A node that has returned to 0.6.0 writes without recording, so its stored records prove nothing. */
+/** A node whose last session had 0.6.0 has written without recording, so its stored records prove nothing. */
 export function recordsOn(node: Node | undefined): readonly StoredRecord[] {
   return (node?.description?.features?.includes(COPY_RECORDS) && node.copyRecords) || [];
 }
@@ -16,8 +21,29 @@ export function recordsOn(node: Node | undefined): readonly StoredRecord[] {
 /** The record of the node's copy, or of its last one if it has none. */
 export function recordOn(node: Node | undefined, volume: string): StoredRecord | undefined {
   const record = recordsOn(node).findLast((each) => each.volume === volume);
-  if (!node || !record || (record.isMissing && hasVolume(node, volume))) return undefined;
+  if (!node || !record || (record.isMissing && hasCopy(node, volume))) return undefined;
   return { ...record, ...node.movedCopies?.find((each) => each.volume === volume) };
+}
+
+/** Whether the node's copy was empty after its last writer. It then holds no task, and causes no warning. */
+export function isBlankOn(node: Node | undefined, volume: string): boolean {
+  return recordsOn(node).findLast((each) => each.volume === volume)?.content === "none";
+}
+
+/** Whether the node's copy was deleted or emptied on its own disk. A copy whose disk is away may return. */
+export function isDeletedOn(node: Node | undefined, volume: string): boolean {
+  return recordOn(node, volume)?.isDeleted === true;
+}
+
+/** Whether the copy's last writer found a user's files. Those from before the replica's first start are no copy of its data. */
+export function hasUsersFilesOf(
+  node: Node | undefined,
+  { volume, firstUse }: VolumeClaim,
+): boolean {
+  const { providedAtMs } = recordOn(node, volume) ?? {};
+  return (
+    providedAtMs !== undefined && (firstUse === undefined || providedAtMs >= Date.parse(firstUse))
+  );
 }
 
 /** The copies that have vanished under their services, until they return or a user gives them up. */
@@ -30,7 +56,7 @@ export function withTurn(snapshot: Snapshot, task: Task, node: Node): Task {
   const sentVolumes = sentVolumesOf(snapshot, task);
   if (sentVolumes !== undefined) return { ...task, sentVolumes };
   const written = writtenVolumesOf(task);
-  if (written.length === 0) return task;
+  if (!hasDirectories(task) || !keepsData(task.spec)) return task;
   const movedCopies = node.movedCopies?.filter(({ volume }) => written.includes(volume));
   return {
     ...task,

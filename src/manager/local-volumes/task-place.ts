@@ -7,11 +7,18 @@ import type { Node, Task, VolumeMove } from "../../shared/cluster/objects.ts";
 import { dataWaitOf, failoverMsOf } from "../../shared/cluster/tasks/failover.ts";
 import { stopMsMaxOf } from "../../shared/cluster/tasks/stop-times.ts";
 import { phaseOf } from "../../shared/cluster/tasks/task-lifecycle.ts";
-import { followedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
+import {
+  followedVolumesOf,
+  hasCopy,
+  hasDirectories,
+  hasFiles,
+} from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store/store.ts";
-import { type Copy, copiesOf, copyOn } from "./copies.ts";
+import { type Copy, copiesOf, copyOn, isUsersCopy } from "./copies.ts";
 import { type NewUsers, type Rank, rankedNodes } from "./copy-ranking.ts";
+import { lostPathOf } from "./losses.ts";
 import { freezeOf } from "./move-marks.ts";
+import { isDeletedOn } from "./stored-records.ts";
 import { awaitedNodesFor } from "./unreported-nodes.ts";
 import { claimKeyOf, claimKeysOn, claimsMadeBy, hasClaimOn, locationOf } from "./volume-claims.ts";
 import { volumePolicyOf } from "./volume-policy.ts";
@@ -36,30 +43,32 @@ const FREE: TaskPlace = { kind: "free" };
 export function placeOf(snapshot: Snapshot, task: Task, newUsers?: NewUsers): TaskPlace {
   const move = freezeOf(snapshot, task);
   if (move !== undefined) return { kind: "wait", reason: "move", move };
-  if (followedVolumesOf(task).length === 0) return FREE;
+  if (!hasDirectories(task)) return FREE;
   const policy = volumePolicyOf(snapshot, task.serviceAnnotations.labels);
+  const lost = policy === "leave" ? undefined : lostPathOf(snapshot, task);
+  if (lost !== undefined && isAllowed(task, lost.node))
+    return {
+      kind: "wait",
+      reason: "missing",
+      copy: unclaimedCopy(lost.path, lost.node, "missing"),
+    };
+  if (followedVolumesOf(task).length === 0) return FREE;
   for (const { name: volume, isWritten } of followedVolumesOf(task)) {
     const [node] = isWritten ? awaitedNodesFor(snapshot, task, volume) : [];
     // The wait for the node with the claimed copy has its own advice.
     if (node === undefined || homesOf(snapshot, task).some((home) => home.unreported)) continue;
-    const copy: Copy = {
-      volume,
-      place: locationOf(node),
-      node,
-      state: "unknown",
-      claims: [],
-      leftBy: [],
-    };
-    return { kind: "wait", reason: "unreported", copy: copyOn(snapshot, volume, node.id) ?? copy };
+    const copy = copyOn(snapshot, volume, node.id) ?? unclaimedCopy(volume, node, "unknown");
+    return { kind: "wait", reason: "unreported", copy };
   }
-  const needed = policy === "leave" ? [] : neededCopiesOf(snapshot, task);
+  const stays = policy !== "leave" && !isSentToUsersCopy(snapshot, task);
+  const needed = stays ? neededCopiesOf(snapshot, task) : [];
   // A move may be filling the missing copy again.
   const isMissing = ({ state }: Copy) => state === "missing" || state === "partial";
   const [missing] = needed.find((copies) => copies.every(isMissing)) ?? [];
   if (missing !== undefined) return { kind: "wait", reason: "missing", copy: missing };
   const allowed = snapshot
     .list("node")
-    .filter((node) => isAllowed(task, node) || (policy !== "leave" && hasClaimOn(node, task)));
+    .filter((node) => isAllowed(task, node) || (stays && hasClaimOn(node, task)));
   const [best, ...others] = rankedNodes(snapshot, task, allowed, newUsers);
   if (best === undefined) return FREE;
   const { nodes, hasData } = best;
@@ -67,6 +76,28 @@ export function placeOf(snapshot: Snapshot, task: Task, newUsers?: NewUsers): Ta
   const mayLeave = policy === "leave" || (policy === "stay-unless-down" && nodes.every(isDown));
   const waitMs = mayLeave || !hasData ? waitMsOf(snapshot, task, best) : Number.POSITIVE_INFINITY;
   return { kind: "run", nodes, waitMs, fallbacks: others.map((rank) => rank.nodes) };
+}
+
+function unclaimedCopy(volume: string, node: Node, state: Copy["state"]): Copy {
+  return { volume, place: locationOf(node), node, state, claims: [], leftBy: [] };
+}
+
+/** Whether a user has deleted or excluded each of the replica's filled copies, and one allowed node has a user's files for all. */
+export function isSentToUsersCopy(snapshot: Snapshot, task: Task): boolean {
+  const nodes = snapshot.list("node");
+  const filled = claimsMadeBy(task).flatMap((claim) => {
+    const { volume } = claim;
+    const home = nodes.find((node) => claimKeysOn(node).has(claimKeyOf(claim)));
+    if (home === undefined || (hasFiles(home, volume) === false && hasCopy(home, volume)))
+      return [];
+    return { volume, isLeft: !isAllowed(task, home) || isDeletedOn(home, volume) };
+  });
+  if (filled.length === 0 || !filled.every(({ isLeft }) => isLeft)) return false;
+  const hasAll = (node: Node) =>
+    filled.every(({ volume }) =>
+      copiesOf(snapshot, volume).some((copy) => copy.node === node && isUsersCopy(copy)),
+    );
+  return nodes.some((node) => isAllowed(task, node) && hasAll(node));
 }
 
 /** The nodes on which the task's slot has written, whether the task may run there or not. */
@@ -97,9 +128,9 @@ function isAllowed({ spec }: Task, node: Node): boolean {
   return meetsExpressions(spec.placement?.constraints, node);
 }
 
-function waitMsOf(snapshot: Snapshot, task: Task, { nodes, hasData }: Rank): number {
+function waitMsOf(snapshot: Snapshot, task: Task, { nodes, hasData, isAwaited }: Rank): number {
   const expected = nodes.filter((node) => !isDrainedOrGone(node));
-  if (expected.length === 0) return 0;
+  if (expected.length === 0 || !isAwaited) return 0;
   // A stopping task may hold the port or the memory that this one needs.
   const stopMs = expected
     .filter((node) => nodeStateOf(node).kind === "ready" && node.spec.availability === "active")

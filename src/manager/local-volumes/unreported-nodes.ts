@@ -1,6 +1,6 @@
 /** A manager that starts alone may have an old store. Writers that stay then wait for the nodes' reports. */
 
-import { defined } from "../../base/data/defined.ts";
+import { defined, present } from "../../base/data/defined.ts";
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
 import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
@@ -11,17 +11,29 @@ import { laterNodeOf } from "./rejoined-hosts.ts";
 import { claimKeyOf, claimKeysOn, placedClaims } from "./volume-claims.ts";
 import { volumePolicyOf } from "./volume-policy.ts";
 
-/** Each start doubts all replicas anew. A node that is down in the store may have returned and taken one of them. */
-export function awaitReports(tx: Transaction): void {
+/**
+ * Each start doubts all replicas anew. A node that is down in an old store may have returned and taken one of them. The
+ * waits of a restore outlast later starts.
+ */
+export function awaitReports(tx: Transaction, mayBeOld: boolean): void {
   const replicas = placedClaims(tx).map(({ claim }) => replicaOf(claim));
   for (const node of tx.list("node").filter(({ description }) => description !== undefined)) {
     const known = node.unreported ?? { revision: tx.revision, exemptions: [], only: [] };
     const only = node.status.state === "down" && known.only ? replicas : undefined;
     const exemptions = known.exemptions.filter(({ service }) => service === undefined);
-    tx.put("node", {
-      ...node,
-      unreported: { revision: known.revision, exemptions, ...defined({ only }) },
-    });
+    const isOrdinary =
+      !mayBeOld && (node.unreported === undefined || node.unreported.isOrdinary === true);
+    const flags = { ...defined({ only }), ...present({ isOrdinary }) };
+    tx.put("node", { ...node, unreported: { revision: known.revision, exemptions, ...flags } });
+  }
+}
+
+/** Turns an ordinary start into a restore, because a report has proved the store old. */
+export function distrustStore(tx: Transaction): void {
+  for (const node of tx.list("node")) {
+    if (node.unreported?.isOrdinary !== true) continue;
+    const { isOrdinary: _before, ...unreported } = node.unreported;
+    tx.put("node", { ...node, unreported });
   }
 }
 
@@ -67,8 +79,8 @@ function includes(replicas: readonly Exemption[], task: Task, volume: string): b
 }
 
 /**
- * The unreported nodes for which the task waits. A dead node must not stop a nightly backup, or all databases after a
- * power cut. A snapshot of the manager and the replica's node looks like a power cut, so that replica keeps its warning.
+ * The unreported nodes for which the task waits. After an ordinary start these are the reconnecting ones. After a restore
+ * a dead node counts too, but it stops neither a nightly backup nor a replica that its own node still holds.
  */
 export function awaitedNodesFor(snapshot: Snapshot, task: Task, volume: string): readonly Node[] {
   const { labels } = task.serviceAnnotations;
@@ -76,7 +88,9 @@ export function awaitedNodesFor(snapshot: Snapshot, task: Task, volume: string):
   if (policy === "leave") return [];
   const isEndless = policy === "stay" && !LABELS.schedule.isSet(labels);
   return unreportedNodesFor(snapshot, task, volume).filter((node) =>
-    isEndless ? !isHeld(node, task, volume) : nodeStateOf(node).kind === "reconnecting",
+    isEndless && node.unreported?.isOrdinary !== true
+      ? !isHeld(node, task, volume)
+      : nodeStateOf(node).kind === "reconnecting",
   );
 }
 

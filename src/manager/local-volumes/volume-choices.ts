@@ -13,7 +13,8 @@ import { isInPhase, isWanted } from "../../shared/cluster/tasks/task-lifecycle.t
 import { JOB_SLOT } from "../../shared/cluster/volumes/copy-records.ts";
 import {
   followedVolumesOf,
-  hasVolume,
+  hasCopy,
+  lackOn,
   mountedVolumesOn,
 } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot, Transaction } from "../store/store.ts";
@@ -41,8 +42,10 @@ import {
 /** Moves the tasks that lack this copy's data to its node. Other replicas stay, and jobs follow with their next run. */
 export function returnToCopy(tx: Transaction, volume: string, node: Node): void {
   const place = locationOf(node);
-  if (hasVolume(node, volume) === false)
-    throw new ConflictError(`volume ${volume} is missing on ${place.name}: see 'weft volume ls'`);
+  if (hasCopy(node, volume) === false)
+    throw new ConflictError(
+      `volume ${volume} is ${lackOn(node, volume)} on ${place.name}: see 'weft volume ls'`,
+    );
   const isThere = ({ nodeID }: VolumePlace) => nodeID === node.id;
   const before = placedClaims(tx);
   const claimants = new Set(
@@ -54,7 +57,7 @@ export function returnToCopy(tx: Transaction, volume: string, node: Node): void 
       claimants.has(claimantOf(claim)) &&
       (claim.volume === volume ||
         claim.left?.some(isThere) === true ||
-        hasVolume(node, claim.volume) === true),
+        hasCopy(node, claim.volume) === true),
   );
   const isReplaced = ({ claim, place: at }: PlacedClaim) =>
     isThere(at) &&
@@ -124,9 +127,7 @@ export function claimsReturningTo(
 function urgency(snapshot: Snapshot, { claim, place }: PlacedClaim, target: Node): number {
   if (place.name === locationOf(target).name) return 2;
   const node = snapshot.get("node", place.nodeID);
-  return node !== undefined && canHostTasks(node) && hasVolume(node, claim.volume) !== false
-    ? 0
-    : 1;
+  return node !== undefined && canHostTasks(node) && hasCopy(node, claim.volume) !== false ? 0 : 1;
 }
 
 function replicaOf({ serviceAnnotations, slot = JOB_SLOT }: Task): string {
@@ -165,7 +166,7 @@ export function forgetCopies(tx: Transaction, volume: string, nodeIDs: ReadonlyS
 /** Whether a task uses the node's copy or is about to. No user can give that copy up. */
 export function isCopyInUse(snapshot: Snapshot, volume: string, nodeID: string): boolean {
   const node = snapshot.get("node", nodeID);
-  if (node?.status.state !== "ready" || hasVolume(node, volume) === false) return false;
+  if (node?.status.state !== "ready" || hasCopy(node, volume) === false) return false;
   const isPlaced = (task: Task) => isInPhase(task, "starting", "running", "stopping");
   return snapshot
     .tasksOfNode(nodeID)

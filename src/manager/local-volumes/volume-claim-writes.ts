@@ -2,9 +2,10 @@
 
 import { defined, present } from "../../base/data/defined.ts";
 import type { Node, SpareCopy, VolumeClaim, VolumePlace } from "../../shared/cluster/objects.ts";
-import { hasVolume } from "../../shared/cluster/volumes/local-volumes.ts";
+import { hasCopy } from "../../shared/cluster/volumes/local-volumes.ts";
 import { findCluster } from "../store/queries/finders.ts";
 import type { Transaction } from "../store/store.ts";
+import { earlierNodesOf, laterNodeOf } from "./rejoined-hosts.ts";
 import { claimsOn, leftCopiesOf, type PlacedClaim } from "./volume-claims.ts";
 
 /** Claims of removed nodes that the cluster keeps. The oldest ones are forgotten, and cause no warning. */
@@ -35,22 +36,32 @@ export function putSpareCopies(tx: Transaction, node: Node, copies: readonly Spa
   tx.put("node", { ...rest, ...present({ spareCopies }) });
 }
 
-/** Records that the node's copy was given up, unless a replica has its data there. */
+/** Records that the node's present copy and its lost ones were given up. */
 export function putForgotten(tx: Transaction, volume: string, nodeID: string): void {
   acceptLoss(tx, volume, nodeID);
+  putSpare(tx, volume, nodeID);
+}
+
+/** Records that no task needs the node's copy, unless a replica has its data there. */
+export function putSpare(tx: Transaction, volume: string, nodeID: string): void {
   const node = tx.get("node", nodeID);
-  if (node === undefined || hasVolume(node, volume) !== true || claimsOn(node).has(volume)) return;
+  if (node === undefined || hasCopy(node, volume) !== true || claimsOn(node).has(volume)) return;
   putSpareCopies(tx, node, [...(node.spareCopies ?? []), { volume, state: "forgotten" }]);
 }
 
-/** Gives up the node's missing copies of the volume, also for the case that they return. */
+/** Gives up the host's missing copies of the volume, also for the case that they return. Its earlier nodes have only such copies. */
 export function acceptLoss(tx: Transaction, volume: string, nodeID: string): void {
-  const node = tx.get("node", nodeID);
-  if (node?.copyRecords === undefined) return;
-  const copyRecords = node.copyRecords.map((each) =>
-    each.volume === volume && each.isMissing ? { ...each, loss: "accepted" as const } : each,
-  );
-  tx.put("node", { ...node, copyRecords });
+  const host = tx.get("node", nodeID);
+  for (const node of host === undefined ? [] : [host, ...earlierNodesOf(tx, host)]) {
+    if (node.copyRecords === undefined) continue;
+    const isRetired = laterNodeOf(tx, node) !== undefined;
+    const copyRecords = node.copyRecords.map((each) =>
+      each.volume === volume && (each.isMissing || isRetired)
+        ? { ...each, loss: "accepted" as const }
+        : each,
+    );
+    tx.put("node", { ...node, copyRecords });
+  }
 }
 
 export function withLeft(before: VolumeClaim, left: readonly VolumePlace[] = []): VolumeClaim {

@@ -10,7 +10,7 @@ import type {
 } from "../../shared/cluster/objects.ts";
 import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { JOB_SLOT, writerOf } from "../../shared/cluster/volumes/copy-records.ts";
-import { followedVolumesOf, hasVolume } from "../../shared/cluster/volumes/local-volumes.ts";
+import { followedVolumesOf, hasCopy } from "../../shared/cluster/volumes/local-volumes.ts";
 import { findCluster } from "../store/queries/finders.ts";
 import type { Snapshot } from "../store/store.ts";
 
@@ -111,7 +111,7 @@ export function writesOf(task: Task): readonly VolumeClaim[] {
 /** Whether the task's slot has data on the node. */
 export function hasClaimOn(node: Node, task: Task): boolean {
   return claimsMadeBy(task).some(
-    (claim) => claimKeysOn(node).has(claimKeyOf(claim)) && hasVolume(node, claim.volume) !== false,
+    (claim) => claimKeysOn(node).has(claimKeyOf(claim)) && hasCopy(node, claim.volume) !== false,
   );
 }
 

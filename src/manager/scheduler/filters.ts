@@ -12,7 +12,7 @@ import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
 import type { Mount, Node, Placement, Task } from "../../shared/cluster/objects.ts";
 import { isSamePlugin } from "../../shared/cluster/plugin-names.ts";
 import { containerOptionsOf } from "../../shared/cluster/tasks/container-labels.ts";
-import { mountedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
+import { hasDirectories } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { ClosedCopy } from "../local-volumes/closed-copies.ts";
 import { closedCopyOn } from "../local-volumes/closed-copies.ts";
 import { hasEncryption, whyNotEncrypting } from "../store/queries/encryption.ts";
@@ -232,7 +232,7 @@ const clusterVolumes: FilterFactory = (task, _snapshot, volumes) => {
 
 /** No task starts on a copy that `weft volume move` fills, has frozen or has left behind, or creates one that is missed. */
 const usableCopies: FilterFactory = (task, snapshot) => {
-  if (mountedVolumesOf(task).length === 0) return undefined;
+  if (!hasDirectories(task)) return undefined;
   const obstacles = ({ node }: NodeInfo): readonly Obstacle[] => {
     const closed = closedCopyOn(snapshot, task, node);
     return closed === undefined ? [] : [{ kind: "unusable-copy", ...closed }];

@@ -1,28 +1,51 @@
-/** Records who writes each local volume of this host. Like the volumes, the file outlives the node's membership. */
+/** Records who writes each local volume and bound path of this host, and whether it has files. */
 import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
-import { type FileFormat, formatFields, readFormatted } from "../../base/disk/file-format.ts";
-import { readIfPresent, replaceFile } from "../../base/disk/files.ts";
+import { present } from "../../base/data/defined.ts";
+import { ConflictError, UnavailableError } from "../../base/errors.ts";
 import { Reconciler } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import { type Random, randomBelow } from "../../base/random.ts";
-import type { CopyRecord, Task } from "../../shared/cluster/objects.ts";
+import {
+  type CopyRecord,
+  type Directory,
+  isTerminal,
+  type NodeDescription,
+  type Task,
+} from "../../shared/cluster/objects.ts";
 import { sameValue } from "../../shared/cluster/same-value.ts";
-import { asMissing, withWriter } from "../../shared/cluster/volumes/copy-records.ts";
-import { recordedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
-import { decodeCopyRecords } from "../../shared/protocol/wire/objects.ts";
-import type { Engine, VolumeNames } from "../engine/engine.ts";
+import type { TemplateNode } from "../../shared/cluster/tasks/template.ts";
+import {
+  checkedRecord,
+  isBoundPath,
+  nounOf,
+  type Sighting,
+  withWriter,
+} from "../../shared/cluster/volumes/copy-records.ts";
+import {
+  boundDeviceOf,
+  directoryNameOf,
+  isLocalVolume,
+  recordedVolumesOf,
+} from "../../shared/cluster/volumes/local-volumes.ts";
+import type { Engine, VolumePath } from "../engine/engine.ts";
+import { readCopyFile, writeCopyFile } from "./copy-file.ts";
+import { DirectoryWatch, isEmpty } from "./directory-watch.ts";
 import type { FactsOf } from "./facts.ts";
 
 export const COPY_RECORDS_FILE = "volumes.json";
-const FORMAT: FileFormat = { current: 1, since: "0.7.0", migrations: [] };
-/** Beyond this number the oldest records go, first those of missing copies. */
+/** Beyond this number of volumes, or of bound paths, the oldest records go, first those of missing copies. */
 const RECORDS_MAX = 128;
 const RETRY_MS = 30_000;
 
+export type VolumeNames = Pick<
+  NodeDescription,
+  "localVolumes" | "memoryVolumes" | "emptyVolumes" | "filledVolumes" | "sharedVolumes"
+>;
+
 export interface CopyRecorderComponents {
   readonly facts: FactsOf<"CopyRecorder">;
-  readonly engine: Pick<Engine, "inspectVolume" | "localVolumes" | "volumeDisk">;
+  readonly engine: Pick<Engine, "inspectVolume" | "localVolumes" | "lookInto" | "volumeDisk">;
   readonly nodeID: string;
   readonly hostname: string;
   readonly clock: Clock;
@@ -34,89 +57,282 @@ export class CopyRecorder {
   readonly #components: CopyRecorderComponents;
   readonly #path: string;
   readonly #file: Reconciler;
-  /** The last daemon's running tasks. One of 0.6.0 has not recorded them. */
+  readonly #directories: DirectoryWatch;
+  /** The last daemon's running tasks, until the worker has published its own. */
   #inherited: readonly Task[] = [];
+  #fromImages = new Map<string, string>();
+  /** The empty volumes that the Engine may be filling from an image, by task ID. */
+  readonly #filling = new Map<string, readonly string[]>();
+  /** The generations that had a writer at their last look. */
+  readonly #written = new Set<string>();
 
   constructor(components: CopyRecorderComponents, dataDir: string) {
-    const { clock, log } = components;
+    const { facts, clock, log } = components;
     this.#components = components;
     this.#path = join(dataDir, COPY_RECORDS_FILE);
     this.#file = new Reconciler({
       clock,
       retryMs: RETRY_MS,
       pass: () =>
-        replaceFile(this.#path, JSON.stringify({ ...formatFields(FORMAT), copies: this.#records })),
+        writeCopyFile(this.#path, { records: this.#records, fromImages: this.#fromImages }),
       onError: (error) => log.warn("the writers of volumes cannot be stored", { error }),
+    });
+    this.#directories = new DirectoryWatch(components, () => this.#lookAgain());
+    facts.watch(["tasks"], () => {
+      const hasLostWriter = (record: CopyRecord) =>
+        this.#written.has(record.generation) && !this.#isWritten(record);
+      if (this.#records.some(hasLostWriter)) this.#lookAgain();
+    });
+    // Tasks may end unseen while the Engine is away. Files that vanish meanwhile are then not their doing.
+    facts.watch(["engineContact", "isEngineStopping"], () => {
+      if (!this.#seesTasks) this.#written.clear();
     });
   }
 
   /** The copies in a damaged file count as unknown. */
   start(running: readonly Task[]): void {
     const { facts, log } = this.#components;
+    this.#inherited = running;
     try {
-      const text = readIfPresent(this.#path);
-      if (text !== undefined)
-        facts.set(
-          "copyRecords",
-          decodeCopyRecords(readFormatted(this.#path, text, FORMAT)["copies"]),
-        );
+      const saved = readCopyFile(this.#path);
+      if (saved === undefined) return;
+      this.#fromImages = new Map(saved.fromImages);
+      facts.set("copyRecords", saved.records);
     } catch (error) {
       log.warn("the writers of volumes cannot be read", { path: this.#path, error });
     }
-    const recorded = this.#records.flatMap(({ writers }) => writers.map(({ taskID }) => taskID));
-    this.#inherited = running.filter(({ id }) => !recorded.includes(id));
   }
 
-  stop(): Promise<void> {
-    return this.#file.stop();
+  async stop(): Promise<void> {
+    this.#directories.stop();
+    await this.#file.idle();
+    await this.#file.stop();
+  }
+
+  /** Throws if the task would start on an empty directory in place of its files. */
+  async requireFiles(task: Task): Promise<void> {
+    for (const name of task.requiredFiles ?? []) {
+      // The error is temporary, so the task waits and uses no restart attempt.
+      if (await this.#lacksFiles(task, name))
+        throw new UnavailableError(`${nounOf(name)} is empty`);
+    }
+    for (const name of task.requiredShares ?? []) {
+      if (await this.#lacksFiles(task, name)) {
+        throw new ConflictError(
+          `${nounOf(name)} is empty on this node, and its files are on a shared file system: mount that here. A cache needs the label weft.failover.after=0`,
+        );
+      }
+    }
+  }
+
+  /** Runs the creation of the task's container. The image's files in a new volume do not count as the volume's own. */
+  async creating<T>(task: Task, create: () => Promise<T>): Promise<T> {
+    const empty: string[] = [];
+    for (const name of this.#volumesOf(task))
+      if (isEmpty(await this.#directoryFor(task, name))) empty.push(name);
+    if (empty.length === 0) return await create();
+    this.#filling.set(task.id, empty);
+    try {
+      return await create();
+    } finally {
+      await this.#noteImageFiles(empty).finally(() => this.#filling.delete(task.id));
+    }
   }
 
   /** Call it before the task's container starts. Resolves when the disk has taken or refused the records. */
   async record(task: Task): Promise<void> {
-    const { facts, engine, nodeID, hostname, random } = this.#components;
-    const { platform = { architecture: "", os: "" } } = facts.now.engineDescription ?? {};
-    for (const volume of recordedVolumesOf(task, { nodeID, hostname, platform })) {
-      const { identity } = (await engine.inspectVolume(volume)) ?? {};
-      if (identity === undefined) continue;
-      const disk = await engine.volumeDisk();
-      const generation = randomBelow(random, Number.MAX_SAFE_INTEGER).toString(36);
-      this.#set(withWriter(this.#records, task, { volume, identity, disk, generation }));
-      await this.#file.idle();
-    }
-    for (const volume of task.sentVolumes ?? []) {
+    await this.#recordWriter(task, recordedVolumesOf(task, this.#node));
+    for (const volume of this.#volumesOf(task, { isWritten: true }))
+      if (this.#fromImages.delete(volume)) this.#file.markDirty();
+    for (const volume of task.sentVolumes ?? [])
       this.#set(this.#records.map((it) => (it.volume === volume ? { ...it, isSent: true } : it)));
-      await this.#file.idle();
+    await this.#file.idle();
+  }
+
+  /** Lists the Engine's volumes with their facts, and compares each record with its copy. */
+  async localVolumes(): Promise<VolumeNames> {
+    const { engine } = this.#components;
+    await this.#recordInherited();
+    const { paths: ofVolumes = [], ...names } = await engine.localVolumes();
+    const recorded = new Set(this.#records.map(({ volume }) => volume));
+    const paths = new Map<string, VolumePath>(ofVolumes);
+    for (const path of [...recorded].filter(isBoundPath)) paths.set(path, { path, isBound: true });
+    // The watch begins before the records' own looks, so it misses no change after those.
+    const found = await this.#directories.watch(Array.from(paths.values(), ({ path }) => path));
+    for (const name of recorded) await this.#check(name);
+    for (const name of this.#fromImages.keys()) if (!paths.has(name)) this.#fromImages.delete(name);
+    const where = (is: (directory: Directory | undefined) => boolean) =>
+      [...paths]
+        .filter(([name, files]) => is(this.#asSeen(name, files, found.get(files.path))))
+        .map(([name]) => name)
+        .sort();
+    return {
+      ...names,
+      ...present({
+        emptyVolumes: where(isEmpty),
+        filledVolumes: where((directory) => directory?.hasFiles === true),
+        sharedVolumes: where((directory) => directory?.storage === "shared"),
+      }),
+    };
+  }
+
+  /** Version 0.7.0 has not recorded bind mounts, and earlier ones nothing. Their running tasks are recorded once. */
+  async #recordInherited(): Promise<void> {
+    for (const task of this.#inherited) {
+      const isRecorded = (name: string) => this.#records.some(({ volume }) => volume === name);
+      const names = recordedVolumesOf(task, this.#node).filter((name) => !isRecorded(name));
+      await this.#recordWriter(task, names, { isRunning: true });
+    }
+    if (this.#components.facts.now.tasks.size > 0) this.#inherited = [];
+  }
+
+  async #recordWriter(task: Task, names: readonly string[], { isRunning = false } = {}) {
+    for (const volume of names) {
+      const { identity, disk, directory } = await this.#check(volume);
+      const isKept = directory?.storage === "disk" || directory?.storage === "shared";
+      if (identity === undefined || (isBoundPath(volume) && !isKept)) continue;
+      const generation = randomBelow(this.#components.random, Number.MAX_SAFE_INTEGER).toString(36);
+      // The files of a running task are its own, and not a user's.
+      const before = isRunning && directory ? { ...directory, hasFiles: false } : directory;
+      const copy = { volume, identity, disk, generation, directory: before };
+      if (!isRunning) this.#written.add(generation);
+      this.#set(withWriter(this.#records, task, copy));
+      if (!isRunning && (isEmpty(directory) || isBoundPath(volume))) this.#lookAgain();
     }
   }
 
-  /** Lists the Engine's volumes, and notes which recorded copies are missing. */
-  async localVolumes(): Promise<VolumeNames> {
+  async #lacksFiles(task: Task, name: string): Promise<boolean> {
+    await this.#check(name);
+    if (this.#records.some(({ volume, isMissing }) => volume === name && !isMissing)) return false;
+    if (!isEmpty(await this.#directoryFor(task, name))) return false;
+    this.#lookAgain();
+    return true;
+  }
+
+  /** Compares the name's records with its copy. A record that changes during the look is newer than the look. */
+  async #check(name: string): Promise<Sighting> {
+    const uses = new Map(
+      this.#records
+        .filter(({ volume }) => volume === name)
+        .map((record) => [
+          record,
+          { isWritten: this.#isWritten(record), wasWritten: this.#wasWritten(record) },
+        ]),
+    );
+    const sighting = await this.#sightingOf(name);
+    const records = this.#records.flatMap((record) => {
+      const use = uses.get(record);
+      if (use === undefined) return record;
+      if (use.isWritten && this.#seesTasks) this.#written.add(record.generation);
+      else this.#written.delete(record.generation);
+      const checked = checkedRecord(record, sighting, use);
+      return sameValue(checked, record) ? record : (checked ?? []);
+    });
+    if (!sameValue(records, this.#records)) this.#set(records);
+    return sighting;
+  }
+
+  async #sightingOf(name: string): Promise<Sighting> {
     const { engine } = this.#components;
-    for (const task of this.#inherited) await this.record(task);
-    this.#inherited = [];
-    // A record that changes during the Engine's answers is newer than they are.
-    const before = this.#records;
-    const names = await engine.localVolumes();
-    const checked = new Map<CopyRecord, CopyRecord>();
-    for (const record of before) {
-      const { isMissing: _wasMissing, isDeleted: _wasDeleted, ...rest } = record;
-      const isMissing =
-        names.localVolumes?.includes(rest.volume) !== true ||
-        (await engine.inspectVolume(rest.volume))?.identity !== rest.identity;
-      const next = isMissing ? asMissing(record, await engine.volumeDisk()) : rest;
-      if (!sameValue(next, record)) checked.set(record, next);
+    if (isBoundPath(name))
+      return { identity: "", disk: "", directory: (await engine.lookInto([name]))[0] };
+    const { identity, files } = (await engine.inspectVolume(name)) ?? {};
+    const directory = files && this.#asSeen(name, files, (await engine.lookInto([files.path]))[0]);
+    return { identity, disk: await engine.volumeDisk(), directory };
+  }
+
+  /** The directory that the task would get, also in a volume that the Engine has yet to create. */
+  async #directoryFor(task: Task, name: string): Promise<Directory | undefined> {
+    const { engine } = this.#components;
+    if (isBoundPath(name) || (await engine.inspectVolume(name)) !== undefined)
+      return (await this.#sightingOf(name)).directory;
+    const mount = task.spec.containerSpec.mounts?.find(
+      (each) => directoryNameOf(task, this.#node, each) === name,
+    );
+    const device = boundDeviceOf(mount?.volumeOptions?.driverConfig?.options);
+    if (device !== undefined) return (await engine.lookInto([device]))[0];
+    return { storage: "absent", identity: "", mountPoint: "" };
+  }
+
+  #asSeen(name: string, { isBound }: VolumePath, found?: Directory): Directory | undefined {
+    // The Engine's own directory is absent only for a daemon that cannot see it.
+    if (!isBound && (found?.storage === "shared" || found?.storage === "absent")) return undefined;
+    if (found?.hasFiles !== true) return found;
+    const isFilling = [...this.#filling.values()].some((names) => names.includes(name));
+    const isOfImage = isFilling || this.#fromImages.get(name) === stateOf(found);
+    return isOfImage ? { ...found, hasFiles: false } : found;
+  }
+
+  async #noteImageFiles(names: readonly string[]): Promise<void> {
+    const { engine } = this.#components;
+    for (const name of names) {
+      const { files } = (await engine.inspectVolume(name)) ?? {};
+      const [found] = await engine.lookInto(files === undefined ? [] : [files.path]);
+      if (
+        found?.hasFiles !== true ||
+        this.#records.some((it) => it.volume === name && this.#isWritten(it))
+      )
+        continue;
+      this.#fromImages.set(name, stateOf(found));
+      this.#file.markDirty();
     }
-    if (checked.size > 0) this.#set(this.#records.map((each) => checked.get(each) ?? each));
-    return names;
+    await this.#file.idle();
+  }
+
+  #volumesOf(task: Task, { isWritten = false } = {}): readonly string[] {
+    return (task.spec.containerSpec.mounts ?? [])
+      .filter((mount) => isLocalVolume(mount) && !(isWritten && mount.readOnly === true))
+      .flatMap((mount) => directoryNameOf(task, this.#node, mount) ?? []);
+  }
+
+  #isWritten({ writers }: CopyRecord): boolean {
+    return writers.some(({ taskID }) => {
+      const local = this.#components.facts.now.tasks.get(taskID);
+      return local
+        ? !isTerminal(local.status.state)
+        : this.#inherited.some(({ id }) => id === taskID);
+    });
+  }
+
+  /** A task that has failed may have done so because its files vanished, so it has not removed them itself. */
+  #wasWritten({ generation, writers }: CopyRecord): boolean {
+    const last = this.#components.facts.now.tasks.get(writers.at(-1)?.taskID ?? "");
+    return this.#written.has(generation) && last?.status.state !== "failed";
+  }
+
+  get #seesTasks(): boolean {
+    const { engineContact, isEngineStopping } = this.#components.facts.now;
+    return engineContact.state === "answers" && !isEngineStopping;
+  }
+
+  get #node(): TemplateNode {
+    const { facts, nodeID, hostname } = this.#components;
+    const { platform = { architecture: "", os: "" } } = facts.now.engineDescription ?? {};
+    return { nodeID, hostname, platform };
   }
 
   get #records(): readonly CopyRecord[] {
     return this.#components.facts.now.copyRecords;
   }
 
+  #lookAgain(): void {
+    const { facts } = this.#components;
+    facts.set("directoryEvents", facts.now.directoryEvents + 1);
+  }
+
   #set(records: readonly CopyRecord[]): void {
     const missingFirst = records.toSorted((a, b) => Number(!a.isMissing) - Number(!b.isMissing));
-    this.#components.facts.set("copyRecords", missingFirst.slice(-RECORDS_MAX));
+    const kept = [true, false].flatMap((isBound) =>
+      missingFirst.filter(({ volume }) => isBoundPath(volume) === isBound).slice(-RECORDS_MAX),
+    );
+    this.#components.facts.set("copyRecords", kept);
+    for (const generation of this.#written)
+      if (!kept.some((record) => record.generation === generation))
+        this.#written.delete(generation);
     this.#file.markDirty();
   }
+}
+
+function stateOf({ identity, changedAtMs }: Directory): string {
+  return `${identity} ${changedAtMs}`;
 }

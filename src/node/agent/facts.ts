@@ -45,7 +45,9 @@ export interface NodeFacts {
   readonly isEngineStopping: boolean;
   /** How often the Engine has reported a new or removed volume. */
   readonly volumeEvents: number;
-  /** The writers of each local volume. */
+  /** How often the directory of a volume or bind mount has got or lost its files, or has lost its writer. */
+  readonly directoryEvents: number;
+  /** The writers of each local volume and bound path. */
   readonly copyRecords: readonly CopyRecord[];
   /** The host shuts down in order. */
   readonly isShuttingDown: boolean;
@@ -172,7 +174,7 @@ export interface Writers {
     | "tunnelBroken"
     | "certificates";
   Worker: "tasks" | "engineContact" | "isEngineStopping" | "volumeEvents";
-  CopyRecorder: "copyRecords";
+  CopyRecorder: "copyRecords" | "directoryEvents";
   NodeDeparture: "isShuttingDown";
   KeeperLink: "endpoints" | "portResults";
   NodePorts: "claims";
@@ -217,6 +219,7 @@ const NOTHING_KNOWN: NodeFacts = {
   engineContact: { state: "unknown" },
   isEngineStopping: false,
   volumeEvents: 0,
+  directoryEvents: 0,
   copyRecords: [],
   isShuttingDown: false,
   announced: new Map(),

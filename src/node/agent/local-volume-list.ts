@@ -1,9 +1,11 @@
 /** Keeps the list of the Engine's local volumes. Managers return tasks to the node that has theirs. */
 import { type Clock, within } from "../../base/clock.ts";
+import { defined, present } from "../../base/data/defined.ts";
 import { Reconciler } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import { type CopyRecord, type NodeDescription } from "../../shared/cluster/objects.ts";
-import type { Engine, VolumeNames } from "../engine/engine.ts";
+import { isBoundPath } from "../../shared/cluster/volumes/copy-records.ts";
+import type { CopyRecorder, VolumeNames } from "./copy-recorder.ts";
 
 /** A description has at most 64 KB. A longer list is not reported, and managers go by the node's tasks alone. */
 const LIST_BYTES_MAX = 40_000;
@@ -12,7 +14,7 @@ const LIST_MS_MAX = 2_000;
 const RETRY_MS = 5_000;
 
 export interface LocalVolumeListComponents {
-  readonly copies: Pick<Engine, "localVolumes">;
+  readonly copies: Pick<CopyRecorder, "localVolumes">;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -29,21 +31,35 @@ export class LocalVolumeList {
       retryMs: RETRY_MS,
       pass: async () => {
         const names = await copies.localVolumes();
-        this.#names = JSON.stringify(names).length > LIST_BYTES_MAX ? {} : names;
+        this.#names =
+          JSON.stringify([names.localVolumes, names.memoryVolumes]).length > LIST_BYTES_MAX
+            ? {}
+            : names;
         onListed();
       },
       onError: (error) => log.debug("the container runtime does not list its volumes", { error }),
     });
   }
 
-  /** The names, and the last records that fit beside them. */
-  reportWith(records: readonly CopyRecord[]): VolumeNames & Pick<NodeDescription, "copyRecords"> {
-    let bytes = JSON.stringify(this.#names).length;
+  /** The names, and the last records that fit beside them. Those of bind mounts give way first. */
+  reportWith(
+    all: readonly CopyRecord[],
+  ): VolumeNames & Pick<NodeDescription, "copyRecords" | "bindRecords"> {
+    const isBound = ({ volume }: CopyRecord) => isBoundPath(volume);
+    const ofVolumes = all.filter((record) => !isBound(record));
+    const { localVolumes, memoryVolumes } = this.#names;
+    // Managers take an empty volume without a record for a loss, so the facts give way before a record does.
+    const hasRoom = JSON.stringify([this.#names, ofVolumes]).length <= LIST_BYTES_MAX;
+    const names = hasRoom ? this.#names : defined({ localVolumes, memoryVolumes });
+    const records = [...all.filter(isBound), ...ofVolumes];
+    let bytes = JSON.stringify(names).length;
     const dropped = records.findLastIndex((record) => {
       bytes += JSON.stringify(record).length;
       return bytes > LIST_BYTES_MAX;
     });
-    return { ...this.#names, copyRecords: records.slice(dropped + 1) };
+    const kept = records.slice(dropped + 1);
+    const copyRecords = kept.filter((record) => !isBound(record));
+    return { ...names, copyRecords, ...present({ bindRecords: kept.filter(isBound) }) };
   }
 
   /** Never rejects. */

@@ -9,6 +9,7 @@ import { NODE_FEATURES } from "../../shared/cluster/nodes/node-features.ts";
 import type { NodeDescription } from "../../shared/cluster/objects.ts";
 import type { Engine, EngineDescription } from "../engine/engine.ts";
 import { type Interfaces, ownInterfaces } from "../keeper/own-interfaces.ts";
+import type { CopyRecorder } from "./copy-recorder.ts";
 import type { FactsOf } from "./facts.ts";
 import { LocalVolumeList } from "./local-volume-list.ts";
 import type { MeshDatapath } from "./mesh/applier.ts";
@@ -33,7 +34,7 @@ export interface NodeDescriberComponents {
   readonly facts: FactsOf<"NodeDescriber">;
   readonly hostname: string;
   readonly engine: Engine;
-  readonly copies: Pick<Engine, "localVolumes">;
+  readonly copies: Pick<CopyRecorder, "localVolumes">;
   readonly clock: Clock;
   readonly log: Logger;
   readonly interfaces?: (() => Interfaces) | undefined;
@@ -63,7 +64,10 @@ export class NodeDescriber implements Startable {
     this.#components = components;
     this.#interfaces = components.interfaces ?? ownInterfaces;
     this.#localVolumes = new LocalVolumeList(components, () => this.#check());
-    components.facts.watch(["volumeEvents"], () => void this.#localVolumes.refresh());
+    components.facts.watch(
+      ["volumeEvents", "directoryEvents"],
+      () => void this.#localVolumes.refresh(),
+    );
     components.facts.watch(["engineContact"], () => void this.#onEngineContact());
     // Other nodes wait for a new key or a volume, and tasks for a plugin or a device.
     components.facts.watch(

@@ -6,6 +6,7 @@
 import type { DiskSpace } from "../../base/disk/disk-space.ts";
 import { SystemError } from "../../base/errors.ts";
 import type {
+  Directory,
   DNSConfig,
   FailedCheck,
   HealthConfig,
@@ -161,14 +162,25 @@ export type EngineEvent =
   | ContainerEvent
   /** The Engine has read its settings again, so its description may differ. */
   | { readonly kind: "reload" }
-  /** A named volume was created or removed. */
+  /** A named volume was created or removed, or a container has stopped using it. */
   | { readonly kind: "volume" };
 
-export type VolumeNames = Pick<NodeDescription, "localVolumes" | "memoryVolumes">;
+export interface VolumeList extends Pick<NodeDescription, "localVolumes" | "memoryVolumes"> {
+  /** By the volume's name. */
+  readonly paths?: ReadonlyMap<string, VolumePath>;
+}
+
+/** Where a volume's files lie while no container mounts it. A volume on a block device has no such path. */
+export interface VolumePath {
+  readonly path: string;
+  /** The path is the volume's `device`. Any other volume is local, wherever the Engine keeps it. */
+  readonly isBound: boolean;
+}
 
 export interface EngineVolume {
   /** Tells the volume from an earlier one of its name. Absent unless its data is on this host's disks. */
   readonly identity?: string;
+  readonly files?: VolumePath;
   readonly driver: string;
   readonly options: Readonly<Record<string, string | undefined>>;
   readonly labels: Readonly<Record<string, string | undefined>>;
@@ -223,7 +235,9 @@ export interface Engine {
   /** Whether plugins were installed, enabled, loaded or removed since the last description. */
   hasOtherPlugins(): Promise<boolean>;
   /** The sorted names of the volumes that only this host has, without anonymous ones. */
-  localVolumes(): Promise<VolumeNames>;
+  localVolumes(): Promise<VolumeList>;
+  /** What the host has at each path, or undefined if that cannot be told in time. It never rejects, and needs no Engine. */
+  lookInto(paths: readonly string[]): Promise<readonly (Directory | undefined)[]>;
   /** The identity of the directory with all volumes. It differs while their disk is not mounted. */
   volumeDisk(): Promise<string>;
   /** Undefined if no volume has this name. */

@@ -59,7 +59,7 @@ test("a database stays with its volume, has one writer, and reports a move", {
     "--opt=device=:/",
     "far",
   ]);
-  await shows(/^VOLUME.*\nshop_data +n2 +-\n$/, "volume", "ls");
+  await shows(/^VOLUME.*\nshop_data +n2 +- +empty\n$/, "volume", "ls");
   await deploy();
   const first = await database();
   assert.equal(first.host, n2);
@@ -128,7 +128,7 @@ test("a database stays with its volume, has one writer, and reports a move", {
   assert.equal((await inside(await database(), "cat /data/rows")).trim(), "row");
   assert.doesNotMatch((await weft(n1, "why", "shop_db")).stdout, /without its data/);
 
-  // A volume that is created again is another copy.
+  // A volume that is created again is empty. The files that a user puts there need no command.
   await inside(await database(), "touch /data/go");
   await swarm.docker("service", "scale", "--detach", "shop_db=0");
   await until(
@@ -141,9 +141,25 @@ test("a database stays with its volume, has one writer, and reports a move", {
   );
   await n1.engineOk(["volume", "create", "shop_data"]);
   await swarm.docker("service", "scale", "--detach", "shop_db=1");
-  await shows(/volume shop_data was replaced on n1/, "why", "shop_db");
-  await weft(n1, "volume", "forget", "shop_data", "n1");
-  assert.doesNotMatch((await weft(n1, "why", "shop_db")).stdout, /without its data/);
+  await shows(/waits for its data: volume shop_data is empty on n1/, "why", "shop_db");
+  await n1.execOk(["cp", "/etc/passwd", `${VOLUMES}/shop_data/_data/rows`]);
+  assert.match(await inside(await database(), "cat /data/rows"), /^root:/);
+  assert.doesNotMatch((await weft(n1, "why", "shop_db")).stdout, /its data/);
+
+  // A bind mount's disk is unmounted, and the user gives its files up.
+  const [point, disk] = [`${VOLUMES}/../point`, `${VOLUMES}/../disk`];
+  await n1.execOk(["mkdir", "-p", point, `${disk}/pages`]);
+  await n1.execOk(["mount", "--bind", disk, point]);
+  const bind = `type=bind,src=${point},dst=/data`;
+  await swarm.create("wiki", "--init", "--mount", bind, "busybox", "sleep", "9999");
+  await swarm.converged("wiki");
+  await n1.execOk(["umount", point]);
+  await swarm.docker("service", "update", "--detach", "--force", "wiki");
+  await shows(/directory \/var\/lib\/docker\/point is empty on n1/, "why", "wiki");
+  const forgotten = await weft(n1, "volume", "forget", "/var/lib/docker/point", "n1");
+  assert.match(forgotten.stdout, /^Gave up directory \/var\/lib\/docker\/point on n1\./);
+  await swarm.converged("wiki");
+  assert.doesNotMatch((await weft(n1, "why", "wiki")).stdout, /its data/);
 
   await n1.engineOk(["volume", "create", "files"]);
   const mount = "src=files,dst=/files,volume-opt=type=tmpfs,volume-opt=device=tmpfs";

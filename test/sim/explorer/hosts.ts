@@ -74,7 +74,7 @@ export class Hosts {
         ...present({ isShuttingDown: this.reboots.has(id) }),
       },
     });
-    if (!isSilent) takeReport(tx, node, this.recordsOf(id));
+    if (!isSilent) takeReport(tx, node, { copyRecords: this.recordsOf(id) });
     if (state === "down") this.interrupt(id);
   }
 

@@ -32,12 +32,16 @@ function rowOf({
   LeftBy,
   Unusable,
   IsMissing,
+  HasFiles,
+  IsShared,
   FirstUse,
   LastUse,
 }: VolumeCopyAnswer): string[] {
   const use = useText(FirstUse, LastUse);
   const notes = [
     ...(IsMissing ? ["missing"] : []),
+    ...(HasFiles === false && Users.length === 0 && Unusable === undefined ? ["empty"] : []),
+    ...(IsShared ? ["on shared storage"] : []),
     ...(Unusable === undefined ? [] : [`${Unusable} copy of a move`]),
     ...(KeptFor.length === 0 ? [] : [`kept for ${some(KeptFor)}`]),
     ...(LeftBy.length === 0 ? [] : [`left behind by ${some(LeftBy)}`]),

@@ -1,5 +1,6 @@
 /** `weft volume` */
 import type {
+  VolumeChoiceAnswer,
   VolumePolicyAnswer,
   VolumesAnswer,
 } from "../../../daemon/api/weft/volumes/volumes-answer.ts";
@@ -51,7 +52,7 @@ export const volumeCommand: Command = {
     "'weft volume policy stay' lets tasks wait for the node with their data. With 'leave' they start elsewhere without it, as in Docker Swarm. A service's own labels win. Without a value, the command shows the policy.",
     "'weft volume move VOLUME NODE' copies the data while its tasks run, stops them for a last copy, and starts them on that node. 'weft volume move --from NODE [TARGET]' moves all volumes that tasks follow there. The old copies stay.",
     "'weft volume return VOLUME NODE' continues with that node's copy, and restarts its tasks there. Other replicas stay.",
-    "'weft volume forget VOLUME NODE' gives up that node's copy as a replica's data, and ends the warning about it. It deletes no file. A task that waits for that copy then starts without it.",
+    "'weft volume forget VOLUME NODE' gives up that node's copy as a replica's data, and ends the warning about it. It deletes no file. A task that waits for that copy then starts without it. For a bind mount, VOLUME is its path on the node.",
   ],
   options: OPTIONS,
   examples: [
@@ -75,8 +76,10 @@ export const volumeCommand: Command = {
       return 0;
     };
     if (verb === "policy") return print(await askPolicy(options, rest), describePolicy);
-    if (verb === "forget" || verb === "return") await choose(options, verb, rest);
-    else if (!["ls", "list"].includes(verb) || rest.length > 0) {
+    if (verb === "forget" || verb === "return") {
+      const { Message } = await choose(options, verb, rest);
+      if (Message !== undefined && format !== "json") process.stdout.write(`${Message}\n\n`);
+    } else if (!["ls", "list"].includes(verb) || rest.length > 0) {
       const docker = dockerLine("volume", operands);
       throw new UsageError(
         `expected 'ls', 'policy', 'move VOLUME NODE', 'return VOLUME NODE' or 'forget VOLUME NODE'. Docker's CLI does the rest:\n  ${docker}`,
@@ -104,10 +107,10 @@ async function choose(
   { host, force }: OptionValues<typeof OPTIONS>,
   verb: string,
   [volume, node, ...rest]: readonly string[],
-): Promise<void> {
+): Promise<VolumeChoiceAnswer> {
   if (volume === undefined || node === undefined || rest.length > 0) {
     throw new UsageError(`expected a volume and a node, as in '${verb} shop_data n2'`);
   }
   const query = new URLSearchParams({ volume, node, force: String(force) }).toString();
-  await askDaemon(host, `/weft/volumes/${verb}?${query}`, "POST");
+  return (await askDaemon(host, `/weft/volumes/${verb}?${query}`, "POST")) as VolumeChoiceAnswer;
 }

@@ -21,7 +21,7 @@ import { type Advice, advice, joinAdvice, update } from "../commands.ts";
 import { returnFix, returnOrRemovalFix } from "../nodes/node-causes.ts";
 import { isGlobal, isMeantForNoNode, nodeOf, type Subject } from "../subject.ts";
 import { namesOf, nodeName, someOf } from "../words.ts";
-import { closedCopyFix } from "./volume-causes.ts";
+import { closedCopyFix, closedCopyText } from "./volume-causes.ts";
 
 /** A fix has the exits for this many copies. The next one names the others. */
 const CLOSED_COPIES_MAX = 3;
@@ -242,8 +242,8 @@ function wordsOf(subject: Subject, obstacle: Obstacle, node: Node): Advice & { r
       };
     case "unusable-copy":
       return {
-        reason: `the copy of volume ${obstacle.volume} is ${obstacle.state}`,
-        fix: closedCopyFix(obstacle, nodeName(node), isGlobal(subject.service)),
+        reason: closedCopyText(obstacle, node),
+        fix: closedCopyFix(obstacle, nodeName(node), subject.service),
       };
     case "volume":
       return {

@@ -1,18 +1,27 @@
 /** The copies that have writes of a service, or may have, and that none of its replicas claims. */
 import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
 import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
-import { type Task } from "../../../shared/cluster/objects.ts";
-import { isSameWriter, writerOf } from "../../../shared/cluster/volumes/copy-records.ts";
+import type { Node, StoredRecord, Task } from "../../../shared/cluster/objects.ts";
 import {
+  isBoundPath,
+  isSameWriter,
+  nounOf,
+  writerOf,
+} from "../../../shared/cluster/volumes/copy-records.ts";
+import {
+  directoriesOn,
   followsVolumes,
-  hasVolume,
-  mountedVolumesOn,
+  hasCopy,
+  isSharedOn,
+  lackOn,
 } from "../../../shared/cluster/volumes/local-volumes.ts";
 import { type Copy, copiesOf, copyOn } from "../../local-volumes/copies.ts";
-import { openLossesOn, recordOn } from "../../local-volumes/stored-records.ts";
+import { lossesOn } from "../../local-volumes/losses.ts";
+import { recordOn } from "../../local-volumes/stored-records.ts";
 import { unreportedNodesFor } from "../../local-volumes/unreported-nodes.ts";
 import { isCopyInUse } from "../../local-volumes/volume-choices.ts";
 import {
+  claimantOf,
   claimantsIn,
   claimsMadeBy,
   claimsOn,
@@ -62,7 +71,7 @@ export function unusedCopies({ snapshot, service }: Subject): readonly Cause[] {
     const copies = unused.filter(isHarmful ? hasWrites : isLeftover);
     const [first] = copies;
     if (first === undefined) return [];
-    const mount = first.state === "missing" ? `${diskAdvice(first.place.name)} ` : "";
+    const mount = first.state === "missing" ? `${diskAdvice(first.place.name, volume)} ` : "";
     const back = live.some((claim) => claim.volume === volume)
       ? `To continue with the copy on ${first.place.name}, run ${choiceOf(snapshot, "return", first)}.`
       : "To use the copy again, scale the service up.";
@@ -76,37 +85,74 @@ export function unusedCopies({ snapshot, service }: Subject): readonly Cause[] {
   });
 }
 
-export function diskAdvice(node: string): string {
-  return `If a disk of ${node} is not mounted, mount it and restart the Docker Engine.`;
+/** Services with one volume name usually mean the same files. That may be intended, as for a directory of dumps. */
+export function separateCopies({ snapshot, service }: Subject): readonly Cause[] {
+  const { name, taskTemplate } = service.spec;
+  const own = (claimantsIn(snapshot).get(name) ?? []).map(({ claim }) => claim.volume);
+  return [...new Set(own)].flatMap((volume) => {
+    const used = copiesOf(snapshot, volume).filter(({ claims }) =>
+      claims.some((claim) => hasReplica(snapshot, claim)),
+    );
+    const others = used.filter(
+      ({ node, claims }) =>
+        claims.every((claim) => claim.service !== name) &&
+        node !== undefined &&
+        meetsExpressions(taskTemplate.placement?.constraints, node),
+    );
+    if (others.length === 0 || used.length - others.length !== 1) return [];
+    const writers = others.flatMap(({ claims }) => claims.map(claimantOf));
+    return cause({
+      kind: "data-elsewhere",
+      severity: "warning",
+      harm: "none",
+      problem: `${someOf(writers)} writes another volume ${volume}, on ${someOf(others.map(({ place }) => place.name))}`,
+      fix: "Each node has its own files. If the services need the same ones, give them the same constraint.",
+    });
+  });
 }
 
-/** The vanished copies whose replicas run on other ones. */
+export function diskAdvice(node: string, volume: string): string {
+  const restarted = isBoundPath(volume) ? "any task that runs there" : "the Docker Engine";
+  return `If a disk of ${node} is not mounted, mount it and restart ${restarted}.`;
+}
+
+/** The lost copies whose tasks have started on other ones. */
 export function lostCopies({ snapshot, service, wanted }: Subject): readonly Cause[] {
   const { labels, taskTemplate } = service.spec;
   if (taskTemplate.containerSpec.mounts === undefined || !followsVolumes(labels)) return [];
-  return snapshot.list("node").flatMap((node) =>
-    [...Map.groupBy(openLossesOn(node), ({ volume }) => volume)].flatMap(([volume, records]) => {
-      const writers = records.flatMap((record) => record.writers);
-      const isLacked = wanted
-        .filter(
-          (task) =>
-            task.status.state === "running" && (task.slot !== undefined || task.nodeID === node.id),
-        )
-        .filter((task) => mountedVolumesOn(node, task).includes(volume))
-        .some((task) =>
-          writers.some(
-            (writer) => isSameWriter(writer, writerOf(task)) || !serviceOf(snapshot, writer),
-          ),
-        );
-      if (!isLacked) return [];
+  const running = wanted.filter(({ status }) => status.state === "running");
+  return snapshot.list("node").flatMap((node) => {
+    const lacked = lossesOn(snapshot, node).filter((record) =>
+      running.some((task) => lacksCopy(snapshot, task, node, record)),
+    );
+    return Array.from(new Set(lacked.map(({ volume }) => volume)), (volume) => {
       const place = locationOf(node);
+      const isGone = hasCopy(node, volume) === false;
+      const state = isGone ? `is ${lackOn(node, volume)}` : "has lost its earlier files";
       return cause({
         kind: "data-elsewhere",
         severity: "warning",
-        problem: `the task may run without its data: volume ${volume} ${hasVolume(node, volume) ? "was replaced" : "is missing"} on ${place.name}`,
-        fix: `${diskAdvice(place.name)} To continue with the present copy, as after a restored backup, run ${choiceOf(snapshot, "forget", { volume, place })}.`,
+        problem: `the task may run without its data: ${nounOf(volume)} ${state} on ${place.name}`,
+        fix: `${diskAdvice(place.name, volume)} To continue with the present copy, run ${choiceOf(snapshot, "forget", { volume, place })}.`,
       });
-    }),
+    });
+  });
+}
+
+function lacksCopy(snapshot: Snapshot, task: Task, node: Node, record: StoredRecord): boolean {
+  const { volume, writers, isShared, isDeleted } = record;
+  // A container keeps the directory with which it has started.
+  if (
+    !directoriesOn(node, task).includes(volume) ||
+    writers.some(({ taskID }) => taskID === task.id)
+  )
+    return false;
+  // Shared storage is still there on other nodes, and a bind mount's files never follow a task.
+  const isOfNode = task.slot === undefined || isShared || (isBoundPath(volume) && isDeleted);
+  if (isOfNode && task.nodeID !== node.id) return false;
+  if (isShared && isSharedOn(node, volume)) return false;
+  return writers.some(
+    (writer) => isSameWriter(writer, writerOf(task)) || !serviceOf(snapshot, writer),
   );
 }
 
@@ -123,6 +169,15 @@ export function withoutReport(snapshot: Snapshot, task: Task): TaskCause | undef
         !copyOn(snapshot, volume, node.id)?.leftBy.length,
     );
     if (nodes.length === 0) continue;
+    if (nodes.every(({ unreported }) => unreported?.isOrdinary === true)) {
+      return {
+        kind: "data-elsewhere",
+        severity: "warning",
+        harm: "none",
+        problem: `${namesOf(nodes)} has not reported on volume ${volume} since the manager's start`,
+        fix: `If the manager has returned to a snapshot, start ${namesOf(nodes)}, which may have newer data.`,
+      };
+    }
     const choices = nodes.map((node) =>
       choiceOf(snapshot, "forget", { volume, place: locationOf(node) }),
     );
@@ -130,7 +185,7 @@ export function withoutReport(snapshot: Snapshot, task: Task): TaskCause | undef
       kind: "data-elsewhere",
       severity: "warning",
       problem: `the task may run without its data: ${namesOf(nodes)} has not reported on volume ${volume} since the manager's start`,
-      fix: `Start ${namesOf(nodes)}, or run 'weft doctor' there. To continue with the present copy, run ${choices.join(" and ")}. That gives up any newer data there. After a mere power cut there is none.`,
+      fix: `Start ${namesOf(nodes)}, or run 'weft doctor' there. To continue with the present copy, run ${choices.join(" and ")}. That gives up any newer data there.`,
     };
   }
   return undefined;

@@ -97,7 +97,10 @@ test("the error of a task with a dead node names both exits, and what the node's
     errors,
     /Start n1.*'docker node rm n1'\. That ends the wait.*'weft volume forget data n1'/,
   );
-  assert.doesNotMatch(errors, /weft\.(volumes|failover)/);
+  assert.match(
+    errors,
+    /A cache never waits if its service has the label weft\.failover\.after=0\./,
+  );
 });
 
 test("a task that never leaves its dead node starts when its copy is given up", async () => {

@@ -74,13 +74,19 @@ test("replicas have no warning until one runs on another one's copy", async () =
   ]);
 });
 
-for (const [what, mount] of Object.entries({ reader: READ_ONLY, writer: DATA })) {
-  test(`a ${what} that cannot join the service with its volume gets a warning`, async () => {
+for (const [what, mount, ...expected] of [
+  ["a reader gets a warning", READ_ONLY, [`${WITHOUT} n1`], []],
+  ["a writer gets a remark", DATA, [], ["db.1 writes another volume data, on n1"]],
+] as const) {
+  test(`${what} if it cannot join the service with its volume`, async () => {
     await using cluster = await database();
     await cluster.changeNode("n1", { availability: "pause" });
     await deploy(cluster, "web", {}, [mount]);
     await cluster.advance(30_000);
-    assert.deepEqual(problems(cluster, "web"), [`${WITHOUT} n1`]);
+    const snapshot = cluster.store.view();
+    const { remarks } = diagnoser(snapshot, 0)(snapshot.get("service", "web") ?? assert.fail());
+    const onData = remarks.filter((remark) => remark.includes("volume data"));
+    assert.deepEqual([problems(cluster, "web"), onData], expected);
   });
 }
 

@@ -1,7 +1,11 @@
 import { command } from "../../../base/text/shell-command.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
-import { nodeStateOf, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
+import {
+  isDrainedOrGone,
+  nodeStateOf,
+  presenceOf,
+} from "../../../shared/cluster/nodes/node-state.ts";
 import type { VolumeMove } from "../../../shared/cluster/objects.ts";
 import {
   isTaskStateAtLeast,
@@ -18,17 +22,19 @@ import {
   isWanted,
   phaseOf,
 } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { JOB_SLOT } from "../../../shared/cluster/volumes/copy-records.ts";
+import { isBoundPath, JOB_SLOT, nounOf } from "../../../shared/cluster/volumes/copy-records.ts";
 import {
   followedVolumesOf,
-  hasVolume,
+  hasCopy,
+  lackOn,
   removalCommandOf,
   useText,
 } from "../../../shared/cluster/volumes/local-volumes.ts";
 import type { ClosedCopy } from "../../local-volumes/closed-copies.ts";
-import { type Copy, divergedCopiesOf } from "../../local-volumes/copies.ts";
+import { type Copy, copiesOf, divergedCopiesOf, isUsersCopy } from "../../local-volumes/copies.ts";
 import { dataElsewhere } from "../../local-volumes/data-elsewhere.ts";
 import { namesakesOf } from "../../local-volumes/rejoined-hosts.ts";
+import { recordOn } from "../../local-volumes/stored-records.ts";
 import { homesOf, placeOf, type TaskPlace } from "../../local-volumes/task-place.ts";
 import { awaitedNodesFor } from "../../local-volumes/unreported-nodes.ts";
 import {
@@ -50,9 +56,16 @@ import { returnOrRemovalFix } from "../nodes/node-causes.ts";
 import { removalFix } from "../nodes/node-removal.ts";
 import { merged, nodeOf, type Subject, type TaskCause } from "../subject.ts";
 import { namesOf, nodeName, slotName, someOf } from "../words.ts";
-import { diskAdvice, lostCopies, unusedCopies, withoutReport } from "./unused-copies.ts";
+import {
+  diskAdvice,
+  lostCopies,
+  separateCopies,
+  unusedCopies,
+  withoutReport,
+} from "./unused-copies.ts";
 import {
   awaitedCopiesOf,
+  cacheAdvice,
   choiceOf,
   otherCopyOffers,
   referenceTo,
@@ -74,6 +87,7 @@ export function volumeCauses(subject: Subject): readonly Cause[] {
     ...unnamedCopies(subject),
     ...unusedCopies(subject),
     ...lostCopies(subject),
+    ...separateCopies(subject),
   ];
 }
 
@@ -93,7 +107,7 @@ function awaitingReport(snapshot: Snapshot, task: Task, { volume }: Copy): TaskC
   const wayOut =
     home === undefined
       ? wayWithoutData(snapshot, task)
-      : ` To continue with the copy on ${home.name}, run ${choiceOf(snapshot, "return", { volume, place: home })}. Any newer data on ${names} then stays behind.`;
+      : ` To continue with the copy on ${home.name}, run ${choiceOf(snapshot, "return", { volume, place: home })}. Any newer data on ${names} then stays behind.${cacheAdvice(task.serviceAnnotations.labels)}`;
   return waitForData(
     `the task waits for a report from ${names} after the manager's start: volume ${volume} may have newer data there`,
     advice`Start ${names}, or run 'weft doctor' there.${wayOut}`,
@@ -103,8 +117,8 @@ function awaitingReport(snapshot: Snapshot, task: Task, { volume }: Copy): TaskC
 function awaitingVolume(snapshot: Snapshot, task: Task, copy: Copy): TaskCause {
   const { volume, place } = copy;
   return waitForData(
-    `the task waits for its data: volume ${volume} is missing on ${place.name}`,
-    advice`${diskFix(place.name)}${otherCopyOffers(snapshot, task, [copy])}${wayWithoutData(snapshot, task)}`,
+    `the task waits for its data: ${nounOf(volume)} is ${lackOn(copy.node, volume)} on ${place.name}`,
+    advice`${diskFix(place.name, volume)}${otherCopyOffers(snapshot, task, [copy])}${wayWithoutData(snapshot, task)}`,
   );
 }
 
@@ -112,22 +126,28 @@ function waitForData(problem: string, fix: Advice): TaskCause {
   return { kind: "volume", severity: "failing", problem, ...fix };
 }
 
-function diskFix(node: string, isGlobal = false): string {
+function diskFix(node: string, volume: string, isGlobal = false): string {
   const stop = isGlobal
     ? `give the service the constraint node.hostname!=${node} until the files are back`
     : "scale the service to 0 first";
-  return `${diskAdvice(node)} To restore a backup there, ${stop}.`;
+  return `${diskAdvice(node, volume)} To restore a backup there, ${stop}.`;
+}
+
+/** The sentence continues with "on n1". */
+export function closedCopyText({ volume, state }: ClosedCopy, node: Node): string {
+  const subject = isBoundPath(volume) ? nounOf(volume) : `the copy of volume ${volume}`;
+  return `${subject} is ${state === "missing" ? lackOn(node, volume) : state}`;
 }
 
 /** The fix for a copy that keeps a task from its node. */
 export function closedCopyFix(
   { volume, state }: ClosedCopy,
   node: string,
-  isGlobal: boolean,
+  { spec }: Service,
 ): string {
   if (state === "moving") return "Wait for the end of the move.";
   if (state === "missing")
-    return `${diskFix(node, isGlobal)} To continue with an empty volume, run ${command("weft", "volume", "forget", volume, node)}.`;
+    return `${diskFix(node, volume, spec.mode.global !== undefined)}${cacheAdvice(spec.labels)} To continue with an empty ${isBoundPath(volume) ? "directory" : "volume"}, run ${command("weft", "volume", "forget", volume, node)}.`;
   const old =
     state === "stale"
       ? ` To continue with the data from before the move, run ${command("weft", "volume", "return", "--force", volume, node)}.`
@@ -177,7 +197,7 @@ function awaitingHome(
   const [home] = homes as [Node];
   const fix = Number.isFinite(waitMs)
     ? {
-        fix: `${homeFix(snapshot, task, home)} After its wait the task starts elsewhere without its data.`,
+        fix: `${homeFix(snapshot, task, home)}${cacheAdvice(task.serviceAnnotations.labels)} After its wait the task starts elsewhere without its data.`,
       }
     : stayFix(snapshot, task, home);
   return waitForData(awaitedHomeText(task, homes), fix);
@@ -190,8 +210,13 @@ function awaitedHomeText(task: Task, homes: readonly Node[]): string {
 
 /** Both exits of a task that waits without a limit for the node with its data. */
 export function stayFix(snapshot: Snapshot, task: Task, home: Node): Advice {
-  const offers = otherCopyOffers(snapshot, task, awaitedCopiesOf(snapshot, task));
-  return advice`${homeFix(snapshot, task, home)}${offers}${wayWithoutData(snapshot, task)}`;
+  const awaited = awaitedCopiesOf(snapshot, task);
+  const offers = otherCopyOffers(snapshot, task, awaited);
+  const back = homeFix(snapshot, task, home);
+  // A user who has drained the node and copied its files wants to continue with them.
+  const isCopied = awaited.some(({ volume }) => copiesOf(snapshot, volume).some(isUsersCopy));
+  const ways = isCopied && isDrainedOrGone(home) ? `${offers} ${back}`.trim() : `${back}${offers}`;
+  return advice`${ways}${wayWithoutData(snapshot, task)}`;
 }
 
 function homeFix(snapshot: Snapshot, task: Task, home: Node): string {
@@ -221,7 +246,7 @@ function homeFix(snapshot: Snapshot, task: Task, home: Node): string {
 function rejoinFix(task: Task, again: Node): string {
   const joined = `Another node has joined under the name ${nodeName(again)}`;
   const lacking = followedVolumesOf(task).find(
-    ({ name }) => hasVolume(again, name) !== true || spareStateOf(again, name) !== undefined,
+    ({ name }) => hasCopy(again, name) !== true || spareStateOf(again, name) !== undefined,
   );
   if (lacking === undefined) return `${joined}, and has the volume.`;
   return `${joined}, without the data. If its data disk is not mounted, mount it and restart the Docker Engine. If the task still waits then, run ${command("weft", "volume", "return", lacking.name, again.id)}.`;
@@ -252,7 +277,8 @@ function withoutData(snapshot: Snapshot, task: Task): TaskCause | undefined {
   const lack = lackOf(snapshot, task);
   if (lack === undefined) return undefined;
   const { node, volume, places, first } = lack;
-  const problem = problemOf(snapshot, volume, places);
+  const isProvided = recordOn(node, volume)?.providedAtMs !== undefined;
+  const problem = problemOf(snapshot, volume, places, isProvided);
   const own = ownClaimOf(snapshot, task, volume);
   return {
     kind: "data-elsewhere",
@@ -283,13 +309,19 @@ function wayTogether(
   return `The task also needs volume ${other.name} on ${here}. To bring both to one node, scale ${task.serviceAnnotations.name} to 0. Delete the copy that no task has written with '${removalCommandOf(volume)}' on ${here}. Then run ${move}, and scale up again.`;
 }
 
-function problemOf(snapshot: Snapshot, volume: string, places: readonly VolumePlace[]): string {
+/** `isProvided`: a user has put files into the task's copy, and they may be complete. */
+function problemOf(
+  snapshot: Snapshot,
+  volume: string,
+  places: readonly VolumePlace[],
+  isProvided: boolean,
+): string {
   const where = someOf(
     places.map(({ nodeID, name }) =>
       snapshot.get("node", nodeID) === undefined ? `the removed node ${name}` : name,
     ),
   );
-  if (places.every(({ isUnknown }) => isUnknown === true))
+  if (isProvided || places.every(({ isUnknown }) => isUnknown === true))
     return `the task may run without its data: volume ${volume} also exists on ${where}`;
   return places.some(({ isLater }) => isLater === true)
     ? `the task lacks a part of its data: volume ${volume} has other writes on ${where}`
@@ -341,7 +373,12 @@ function otherReplicaText(node: Node, task: Task, volume: string): string {
 
 function wayBack(snapshot: Snapshot, task: Task, volume: string, place: VolumePlace): string {
   const node = snapshot.get("node", place.nodeID);
-  if (node === undefined) return "Restore the volume from that host or from a backup.";
+  if (node === undefined) {
+    const copied = copiesOf(snapshot, volume).find(isUsersCopy);
+    return copied === undefined
+      ? "Restore the volume from that host or from a backup."
+      : `To continue with the files on ${copied.place.name}, run ${choiceOf(snapshot, "return", copied)}.`;
+  }
   const { placement } = snapshot.get("service", task.serviceID)?.spec.taskTemplate ?? task.spec;
   const condition = meetsExpressions(placement?.constraints, node)
     ? `${place.name} is ready and active`

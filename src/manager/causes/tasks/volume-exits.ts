@@ -10,7 +10,8 @@ import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
 import type { Labels, Node, Task, VolumePlace } from "../../../shared/cluster/objects.ts";
 import {
   followedVolumesOf,
-  hasVolume,
+  hasCopy,
+  hasFiles,
   isInMemory,
 } from "../../../shared/cluster/volumes/local-volumes.ts";
 import { type Copy, copiesOf, copyOn } from "../../local-volumes/copies.ts";
@@ -59,7 +60,7 @@ export function otherCopyOffers(snapshot: Snapshot, task: Task, awaited: readonl
     (state === "diverged" || state === "unknown") &&
     unavailability(node) === undefined &&
     meetsExpressions(task.spec.placement?.constraints, node) &&
-    awaited.every((copy) => hasVolume(node, copy.volume) === true) &&
+    awaited.every((copy) => hasCopy(node, copy.volume) === true) &&
     claimsReturningTo(snapshot, volume, node).some(isAwaited);
   return copiesOf(snapshot, volume)
     .filter(isOffered)
@@ -82,8 +83,18 @@ export function awaitedCopiesOf(snapshot: Snapshot, task: Task): readonly Copy[]
   );
 }
 
+/** For the user of a cache, who wants no wait at all. It begins with a space, and is empty if another label would win. */
+export function cacheAdvice(labels: Labels): string {
+  if (LABELS.volumes.of(labels) === "stay") return "";
+  return ` A cache never waits if its service has the label ${LABELS.failover.name}=0.`;
+}
+
 /** The commands that start the task without its data, and the copy that it then gets. It begins with a space. */
 export function wayWithoutData(snapshot: Snapshot, task: Task): Advice {
+  return advice`${cacheAdvice(task.serviceAnnotations.labels)}${commandsWithoutData(snapshot, task)}`;
+}
+
+function commandsWithoutData(snapshot: Snapshot, task: Task): Advice {
   const trial = trialOn(snapshot);
   const given: Copy[] = [];
   for (let round = 0; round < ROUNDS_MAX; round++) {
@@ -150,7 +161,8 @@ function outcomeOf(snapshot: Snapshot, task: Task, volumes: readonly string[]): 
     .filter(
       ({ node, volume, state }) =>
         node &&
-        hasVolume(node, volume) !== false &&
+        hasCopy(node, volume) !== false &&
+        hasFiles(node, volume) !== false &&
         state !== "partial" &&
         !isInMemory(node, volume) &&
         spareStateOf(node, volume) !== "unwritten",

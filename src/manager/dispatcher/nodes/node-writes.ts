@@ -65,7 +65,7 @@ export async function setNodeReachable(
     const described = isFirst ? withExpected(tx, known) : known;
     const status = statusOfReachable(described, addresses);
     tx.put("node", { ...described, status, ...defined({ managerStatus: movedTo(node, status) }) });
-    if (description !== undefined) takeReport(tx, node, description.copyRecords, writers);
+    if (description !== undefined) takeReport(tx, node, description, writers);
   });
 }
 
@@ -74,7 +74,7 @@ export function withDescription(node: Node, description: NodeDescription | undef
   if (description === undefined) return node;
   const isShuttingDown =
     node.description?.isShuttingDown === true && description.runtimeProblem !== undefined;
-  const { copyRecords: _storedApart, ...stored } = description;
+  const { copyRecords: _storedApart, bindRecords: _storedWithThem, ...stored } = description;
   return { ...node, description: { ...stored, ...present({ isShuttingDown }) } };
 }
 
@@ -92,9 +92,9 @@ export function statusOfReachable(node: Node, addresses?: NodeAddresses): NodeSt
 }
 
 /** The only manager, which has just started, knows neither which nodes live nor what they have written. Down nodes stay down. */
-export async function markAllUnknown(store: Store): Promise<void> {
+export async function markAllUnknown(store: Store, { mayBeOld = false } = {}): Promise<void> {
   await store.update((tx) => {
-    awaitReports(tx);
+    awaitReports(tx, mayBeOld);
     for (const node of tx.list("node")) {
       if (node.status.state !== "ready" || node.description === undefined) continue;
       tx.put("node", { ...node, status: statusOf(node, "unknown", DOUBTED.message) });

@@ -18,7 +18,10 @@ import {
   isWanted,
   phaseOf,
 } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { followedVolumesOf } from "../../../shared/cluster/volumes/local-volumes.ts";
+import {
+  followedVolumesOf,
+  writesOnlySharesOn,
+} from "../../../shared/cluster/volumes/local-volumes.ts";
 import { hasClaimOn } from "../../local-volumes/volume-claims.ts";
 import type { PlacementRules, ServiceContext } from "../service-context.ts";
 import { moved } from "../slots/new-tasks.ts";
@@ -47,7 +50,9 @@ export function failoverStep(
   });
   const waiting = new Set(returns.flatMap((each) => each.waiting ?? []));
   const known = changedTasks(left, (task) =>
-    waiting.has(task) ? task : noteWait(context, noteHome(context, task)),
+    waiting.has(task)
+      ? task
+      : noteWait(context, noteHome(context, noteSharedStorage(context, task))),
   );
   const added = [...waiting].filter((task) => !isStored(task));
   return added.length === 0 ? known : known.concat(added);
@@ -92,6 +97,15 @@ function hasFixedHome(task: Task): boolean {
     followedVolumesOf(task).some(({ isWritten }) => isWritten) ||
     !Number.isFinite(failoverMsOf(task))
   );
+}
+
+/** The note stays if the node loses the mount, so the slot then leaves that node. */
+function noteSharedStorage(context: ServiceContext, task: Task): Task {
+  if (task.slot === undefined || task.orchestration?.isOnSharedStorage === true) return task;
+  const node = nodeOf(context, task);
+  if (node === undefined || !isWanted(task) || !writesOnlySharesOn(node, task)) return task;
+  const shared = noted(task, { isOnSharedStorage: true });
+  return makesHome(shared) ? shared : withoutNote(shared, "isAtHome");
 }
 
 function noteHome(context: ServiceContext, task: Task): Task {

@@ -13,7 +13,8 @@ import {
   isWanted,
   phaseOf,
 } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { followedVolumesOf } from "../../../shared/cluster/volumes/local-volumes.ts";
+import { followedVolumesOf, hasFiles } from "../../../shared/cluster/volumes/local-volumes.ts";
+import { isSentToUsersCopy } from "../../local-volumes/task-place.ts";
 import { hasClaimOn } from "../../local-volumes/volume-claims.ts";
 import { staysWithVolumes } from "../../local-volumes/volume-policy.ts";
 import { FreedRoom } from "../../scheduler/freed-room.ts";
@@ -148,14 +149,19 @@ function awaitsClosedHome(
   task: Task,
   wanted: readonly Task[],
 ): boolean {
-  if (task.status.state !== "pending" || followedVolumesOf(task).length === 0) return false;
-  const stays = staysWithVolumes(snapshot, task.serviceAnnotations.labels);
+  const volumes = followedVolumesOf(task);
+  if (task.status.state !== "pending" || volumes.length === 0) return false;
+  const stays =
+    staysWithVolumes(snapshot, task.serviceAnnotations.labels) &&
+    !isSentToUsersCopy(snapshot, task);
   return wanted.some((old) => {
     const node = nodes.get(old.nodeID ?? "");
     if (node === undefined || old.status.state !== "running") return false;
     return meetsExpressions(task.spec.placement?.constraints, node)
       ? node.spec.availability === "pause" && old.volumes === undefined
-      : stays && hasClaimOn(node, task);
+      : stays &&
+          hasClaimOn(node, task) &&
+          !volumes.every(({ name }) => hasFiles(node, name) === false);
   });
 }
 

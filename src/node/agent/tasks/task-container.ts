@@ -26,7 +26,7 @@ const SIGNAL_AGAIN_MS = 1_000;
 
 export interface TaskContainerComponents extends ContainerPreparationComponents {
   readonly ports: NodePorts;
-  readonly copies: Pick<CopyRecorder, "record">;
+  readonly copies: Pick<CopyRecorder, "record" | "requireFiles" | "creating">;
   readonly keeper: Pick<KeeperClient, "expectStop">;
   readonly traffic: TrafficWatch;
   readonly clock: Clock;
@@ -137,16 +137,19 @@ export class TaskContainer {
     const outdatedVolume = await outdatedVolumeOf(this.#engine, config.mounts);
     this.#status.setFindings({ outdatedVolume });
     // The volume may have vanished during the pull.
-    await requireVolumes(this.#engine, this.#machine.task);
+    await this.#requireVolumes();
     // A container whose network was pruned is removed only now: a starting task without a container counts as failed.
     await this.remove();
-    this.#id = await this.#engine.create(config);
+    const { copies } = this.#components;
+    this.#id = await copies.creating(this.#machine.task, () => this.#engine.create(config));
   }
 
   async #requireVolumes(): Promise<void> {
-    if (this.#machine.task.requiredVolumes === undefined) return;
+    const { task } = this.#machine;
+    if ((task.requiredVolumes ?? task.requiredFiles ?? task.requiredShares) === undefined) return;
     this.#watches.wait.begin("container");
-    await requireVolumes(this.#engine, this.#machine.task);
+    await requireVolumes(this.#engine, task);
+    await this.#components.copies.requireFiles(task);
   }
 
   async start(): Promise<void> {

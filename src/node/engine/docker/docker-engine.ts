@@ -46,7 +46,7 @@ import {
   type LogFrame,
   type LogOptions,
   type PlaceholderNetwork,
-  type VolumeNames,
+  type VolumeList,
 } from "../engine.ts";
 import type { ImageStore } from "../image-store.ts";
 import { createBody, endpointConfigOf, inOrder } from "./container-create.ts";
@@ -58,6 +58,7 @@ import {
   LEFT_BEHIND,
   outlineOf,
 } from "./container-state.ts";
+import { DirectoryLooks } from "./directory-looks.ts";
 import { type CallInit, EngineClient } from "./engine-client.ts";
 import { descriptionOf, loadedPluginsOf } from "./engine-description.ts";
 import { dataDirectoriesOf, disksOf } from "./engine-disks.ts";
@@ -118,6 +119,7 @@ export class DockerEngine implements Engine {
   readonly #networks: PlaceholderNetworks;
   readonly #images: ImagePulls;
   readonly #events: ContainerEvents;
+  readonly #looks: DirectoryLooks;
   readonly #hosts: HostsFiles | undefined;
   /** Containers that this process has completed and not started yet. */
   readonly #completed = new Set<string>();
@@ -146,6 +148,7 @@ export class DockerEngine implements Engine {
     this.#genericResources = init.genericResources ?? [];
     this.#forbidsOptions = init.forbidsContainerOptions === true;
     this.#pluginDirectories = init.pluginDirectories ?? PLUGIN_DIRECTORIES;
+    this.#looks = new DirectoryLooks(clock);
     this.#client = new EngineClient(init);
     this.#networks = new PlaceholderNetworks(this.#client);
     this.#images = new ImagePulls(this.#client, clock);
@@ -198,8 +201,12 @@ export class DockerEngine implements Engine {
     return isOther;
   }
 
-  async localVolumes(): Promise<VolumeNames> {
+  async localVolumes(): Promise<VolumeList> {
     return localVolumesOf(await this.#client.call("GET", "/volumes"));
+  }
+
+  lookInto(paths: readonly string[]): ReturnType<Engine["lookInto"]> {
+    return this.#looks.at(paths);
   }
 
   async volumeDisk(): Promise<string> {

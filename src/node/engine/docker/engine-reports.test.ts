@@ -29,6 +29,7 @@ const EFFECTS: Readonly<Record<string, string>> = {
   "volume create": "volume",
   "volume destroy": "volume",
   "volume prune": "volume",
+  "volume unmount": "volume",
 };
 
 const nameOf = (action: string) => action.split(":")[0] ?? "";

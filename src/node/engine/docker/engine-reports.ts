@@ -67,7 +67,8 @@ const VOLUME_EVENTS: Readonly<Record<string, Meaning<"volume">>> = {
   // A prune may have no event for each volume.
   prune: "volume",
   mount: MOUNT,
-  unmount: MOUNT,
+  // The container may have put files there, as in a restore from a backup.
+  unmount: "volume",
 };
 
 const NETWORK_EVENTS: Readonly<Record<string, Meaning<never>>> = {

@@ -7,7 +7,13 @@ import { localVolumesOf, volumeDiskOf } from "./engine-volumes.ts";
 
 test("only named volumes in the host's own disks or memory are local", () => {
   const Volumes = [
-    { Name: "shop_data", Driver: "local", Options: null },
+    { Name: "shop_data", Driver: "local", Options: null, Mountpoint: "/volumes/shop_data/_data" },
+    {
+      Name: "block",
+      Driver: "local",
+      Options: { device: "/dev/sdb" },
+      Mountpoint: "/volumes/block/_data",
+    },
     { Name: "disk", Driver: "local", Options: { type: "none", o: "bind", device: "/srv" } },
     { Name: "nfs", Driver: "local", Options: { type: "nfs", o: "addr=10.0.0.9", device: ":/x" } },
     {
@@ -22,10 +28,16 @@ test("only named volumes in the host's own disks or memory are local", () => {
     { Name: "0f".repeat(32), Driver: "local" },
   ];
   assert.deepEqual(localVolumesOf({ Volumes }), {
-    localVolumes: ["disk", "odd", "ram", "shop_data"],
+    localVolumes: ["block", "disk", "odd", "ram", "shop_data"],
     memoryVolumes: ["ram"],
+    // The directory of a volume on a block device is empty while no container mounts it.
+    paths: new Map([
+      ["shop_data", { path: "/volumes/shop_data/_data", isBound: false }],
+      ["disk", { path: "/srv", isBound: true }],
+      ["odd", { path: "//srv/a:/b", isBound: true }],
+    ]),
   });
-  assert.deepEqual(localVolumesOf({ Volumes: null }), { localVolumes: [] });
+  assert.deepEqual(localVolumesOf({ Volumes: null }), { localVolumes: [], paths: new Map() });
 });
 
 test("the volumes' disk keeps its identity when a volume is made, and another directory has its own", async (t) => {

@@ -11,9 +11,9 @@ import {
   SystemError,
   UnavailableError,
 } from "../../../base/errors.ts";
-import type { FailedCheck, LocalNetwork } from "../../../shared/cluster/objects.ts";
+import type { Directory, FailedCheck, LocalNetwork } from "../../../shared/cluster/objects.ts";
 import type { ContainerNames } from "../../../shared/cluster/tasks/task-names.ts";
-import { isLocalVolume } from "../../../shared/cluster/volumes/local-volumes.ts";
+import { boundDeviceOf, isLocalVolume } from "../../../shared/cluster/volumes/local-volumes.ts";
 import type { PluginRecords } from "../../../shared/plugins/network-plugin.ts";
 import {
   type ContainerConfig,
@@ -30,8 +30,10 @@ import {
   type LogFrame,
   type LogOptions,
   type PlaceholderNetwork,
-  type VolumeNames,
+  type VolumeList,
+  type VolumePath,
 } from "../engine.ts";
+import { FakeDirectories } from "./fake-directories.ts";
 import { FakeEvents } from "./fake-events.ts";
 import { readFakeLog } from "./fake-log.ts";
 
@@ -50,6 +52,10 @@ export interface FakeProgram {
   readonly health?: ContainerHealth;
   /** Ports that the image exposes, as "tcp/80". */
   readonly exposedPorts?: readonly string[];
+  /** False for a program that leaves its writable mounts as they are. Any other one puts files there when it starts. */
+  readonly writesFiles?: boolean;
+  /** The image has files at each volume's target, which the Engine copies into an empty volume. */
+  readonly fillsVolumes?: boolean;
   /** The paths of the image's `VOLUME`. */
   readonly imageVolumes?: readonly string[];
 }
@@ -82,9 +88,9 @@ export class FakeEngine implements Engine {
   readonly graces: number[] = [];
   readonly containers = new Map<string, FakeContainer>();
   readonly networks = new Map<string, { subnet: string; ours: boolean }>();
-  /** The identity of each volume, by its name. */
-  #volumes = new Map<string, string>();
-  #volumesMade = 0;
+  readonly directories = new FakeDirectories();
+  /** By name. */
+  #volumes = new Map<string, { readonly identity: string; readonly files: VolumePath }>();
   #disk = 0;
   #disksMade = 0;
   resources: EngineDescription["resources"] = { nanoCPUs: 2_000_000_000, memoryBytes: 2 ** 31 };
@@ -133,9 +139,14 @@ export class FakeEngine implements Engine {
     return this.plugins !== this.#described;
   }
 
-  async localVolumes(): Promise<VolumeNames> {
+  async localVolumes(): Promise<VolumeList> {
     this.#check();
-    return { localVolumes: [...this.#volumes.keys()].sort() };
+    const paths = new Map(Array.from(this.#volumes, ([name, { files }]) => [name, files]));
+    return { localVolumes: [...this.#volumes.keys()].sort(), paths };
+  }
+
+  async lookInto(paths: readonly string[]): Promise<readonly (Directory | undefined)[]> {
+    return paths.map((path) => this.directories.look(path));
   }
 
   async volumeDisk(): Promise<string> {
@@ -145,10 +156,11 @@ export class FakeEngine implements Engine {
 
   async inspectVolume(name: string): Promise<EngineVolume | undefined> {
     this.#check();
-    const identity = this.#volumes.get(name);
-    return identity === undefined
-      ? undefined
-      : { identity, driver: "local", options: {}, labels: {} };
+    const volume = this.#volumes.get(name);
+    if (volume === undefined) return undefined;
+    const { path: device, isBound } = volume.files;
+    const options = isBound ? { type: "none", o: "bind", device } : {};
+    return { ...volume, driver: "local", options, labels: {} };
   }
 
   async disks(): Promise<readonly DiskSpace[]> {
@@ -218,7 +230,10 @@ export class FakeEngine implements Engine {
     if (!this.#images.has(withTag(config.image))) {
       throw new NotFoundError(`No such image: ${withTag(config.image)}`);
     }
-    for (const { source = "" } of config.mounts.filter(isLocalVolume)) this.createVolume(source);
+    for (const { source = "", volumeOptions } of config.mounts.filter(isLocalVolume)) {
+      this.createVolume(source, boundDeviceOf(volumeOptions?.driverConfig?.options));
+      if (this.#program(config).fillsVolumes && !this.hasFiles(source)) this.setFiles(source, true);
+    }
     this.#containersMade += 1;
     const containerID = `container-${this.#containersMade}`;
     const state = { containerID, taskID: config.taskID, phase: "created", health: "none" } as const;
@@ -248,6 +263,8 @@ export class FakeEngine implements Engine {
       container.state = { ...container.state, error: program.startError, exitCode: 127 };
       throw new SystemError(program.startError);
     }
+    for (const { source = "", readOnly } of program.writesFiles === false ? [] : config.mounts)
+      if (readOnly !== true) this.setFiles(source, true);
     const { exitCode: _exitCode, error: _error, ...rest } = container.state;
     const { health = "none", exposedPorts } = program;
     container.state = {
@@ -341,11 +358,28 @@ export class FakeEngine implements Engine {
     return this.#volumes.has(name);
   }
 
-  createVolume(name: string): void {
+  /** With a `device`, the volume binds that one of `directories`. */
+  createVolume(name: string, device?: string): void {
     if (this.#volumes.has(name)) return;
-    this.#volumesMade += 1;
-    this.#volumes.set(name, `volume-${this.#volumesMade}`);
+    const identity = this.directories.newIdentity();
+    const path = device ?? `/var/lib/docker/volumes/${identity}/_data`;
+    if (device === undefined) this.directories.make(path);
+    this.#volumes.set(name, { identity, files: { path, isBound: device !== undefined } });
     this.#events.emit({ kind: "volume" });
+  }
+
+  /** Takes a volume's name or a bound path. */
+  hasFiles(source: string): boolean {
+    return this.directories.look(this.#pathOf(source))?.hasFiles === true;
+  }
+
+  /** Fills or empties a volume or a bound path without an event, as `rsync` and `rm` do. */
+  setFiles(source: string, hasFiles: boolean): void {
+    this.directories.setFiles(this.#pathOf(source), hasFiles);
+  }
+
+  #pathOf(source: string): string {
+    return this.#volumes.get(source)?.files.path ?? source;
   }
 
   removeVolume(name: string): void {
@@ -355,9 +389,12 @@ export class FakeEngine implements Engine {
   /** Returns the function that gives a stopped Engine its present volumes and containers back. */
   saveDataRoot(): () => void {
     const [volumes, disk] = [structuredClone(this.#volumes), this.#disk];
+    const filled = new Map(Array.from(volumes.keys(), (name) => [name, this.hasFiles(name)]));
     const containers = Array.from(this.containers.values(), (each) => ({ ...each }));
     return () => {
       this.#volumes = structuredClone(volumes);
+      for (const [name, { files }] of volumes)
+        if (!files.isBound) this.setFiles(name, filled.get(name) === true);
       this.#disk = disk;
       this.containers.clear();
       for (const each of containers) this.containers.set(each.state.containerID, { ...each });

@@ -1,6 +1,20 @@
-/** A node's record of one copy of a local volume (docs/internals/decisions/0036). */
+/** A node's record of one copy of a local volume, or of a bind mount's source (docs/internals/decisions/0036). */
+
+/** A node's look at the path of a volume's files. */
+export interface Directory {
+  /** `absent`: nothing has this path, and the other fields describe its nearest parent's mount. */
+  readonly storage: "disk" | "memory" | "shared" | "absent";
+  /** The inode and the time of birth, as "INODE-MS" in base 36. */
+  readonly identity: string;
+  readonly mountPoint: string;
+  /** When a name was last added or removed, in milliseconds since 1970. A copy cannot preserve this time. */
+  readonly changedAtMs?: number;
+  /** Absent on a shared file system, which is never read. */
+  readonly hasFiles?: boolean;
+}
 
 export interface CopyRecord {
+  /** A volume's name, or the path of a bind mount's source. */
   readonly volume: string;
   /** Differs for a volume that was created again, or that lies on another disk. */
   readonly identity: string;
@@ -14,6 +28,18 @@ export interface CopyRecord {
   readonly writers: readonly CopyWriter[];
   /** A move has read this generation, so any other copy may continue it. */
   readonly isSent?: true;
+  /** The identity of the directory with the files, which is a bound volume's `device`. Absent in records of 0.7.0. */
+  readonly directory?: string;
+  /** That directory's mount point. It differs while its disk is not mounted. */
+  readonly mountPoint?: string;
+  readonly isShared?: true;
+  /** `files`: the node has seen some. `none`: it was empty after its last writer. Absent while neither is known. */
+  readonly content?: "files" | "none";
+  /** Set if the last writer found files that no task had written: when a user has put them there. */
+  readonly providedAtMs?: number;
+  /** A user has put other files in this copy's place, and a writer has started on them. */
+  readonly isReplaced?: true;
+  /** The volume is gone, is another one, or has lost its files. */
   readonly isMissing?: true;
   /** The copy was missing while its disk was there. Any other missing copy may return with its disk. */
   readonly isDeleted?: true;

@@ -148,6 +148,15 @@ export interface NodeDescription {
   readonly localVolumes?: readonly string[];
   /** Those of `localVolumes` that lie in memory, as with the option `type=tmpfs`. Absent from nodes of 0.5.0. */
   readonly memoryVolumes?: readonly string[];
+  /**
+   * Those of `localVolumes`, and of the paths in `bindRecords`, without files, with files, and on a shared file system.
+   * One in no list is unknown, as on nodes of 0.7.0.
+   */
+  readonly emptyVolumes?: readonly string[];
+  readonly filledVolumes?: readonly string[];
+  readonly sharedVolumes?: readonly string[];
+  /** The records of bind mounts. They are sent apart, because a leader of 0.7.0 would take a path for a volume. */
+  readonly bindRecords?: readonly CopyRecord[];
   /** Those of missing copies come first. Absent from nodes of 0.6.0, and in the store, which has `Node.copyRecords`. */
   readonly copyRecords?: readonly CopyRecord[];
   /** The host shuts down in order, as for a reboot. Managers keep this until the node can run tasks again. */
@@ -208,6 +217,8 @@ export interface VolumePlace {
   readonly isUnknown?: true;
   /** The replica has returned from this copy to an earlier one. */
   readonly isLater?: true;
+  /** The replica has left it for a user's files. The removal of its node then gives it up. */
+  readonly isCopied?: true;
   /** The node does not list the copy. The record stays, because a disk may only be unmounted. */
   readonly isMissing?: true;
   /** When the replica first and last ran on the copy. Leaders of 0.4.0 record neither. */
@@ -282,6 +293,8 @@ export interface Node extends ObjectMeta {
     readonly exemptions: readonly Exemption[];
     /** Set if the node was already down. Only these replicas wait for it. */
     readonly only?: readonly VolumeClaim[];
+    /** Nothing suggests that the store is old, so tasks wait for the node only while it reconnects. */
+    readonly isOrdinary?: true;
   };
   readonly managerStatus?: {
     readonly leader: boolean;

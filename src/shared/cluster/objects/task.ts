@@ -107,6 +107,8 @@ export interface Orchestration {
   readonly wasAway?: true;
   /** The slot has its data on the task's node: the task has run there, or follows one that has. */
   readonly isAtHome?: true;
+  /** The task's node has found all of its writable mounts on shared file systems, so the slot has no data there. */
+  readonly isOnSharedStorage?: true;
   /** The wait for the task's absent node is over. Another task may take the slot. */
   readonly isGivenUp?: true;
   /** Why the task was given up, such as "node2 did not answer for 15 s". Users see it once the task is replaced. */
@@ -187,6 +189,10 @@ export interface Task extends ObjectMeta {
   readonly assignedGenericResources?: readonly GenericResource[];
   /** The local volumes that its node must not create anew. The scheduler sets them, and local-volumes updates them until the start. */
   readonly requiredVolumes?: readonly string[];
+  /** The volumes and bound paths that have had files on its node. The task waits while one of them has lost them. */
+  readonly requiredFiles?: readonly string[];
+  /** Those that have been on a shared file system. The node rejects the task if it has only an empty directory there. */
+  readonly requiredShares?: readonly string[];
   /** Orders the writers of local volumes without a clock. It exceeds each turn that a node had reported at the assignment. */
   readonly volumeTurn?: number;
   readonly movedCopies?: readonly MovedCopy[];

@@ -72,23 +72,45 @@ function isSocket(path: string): boolean {
  * Whether a replacement on another node starts without the task's data. A cluster volume follows the replacement, so
  * the task cannot continue after that.
  */
-function hasLocalData({ containerSpec }: TaskSpec): boolean {
-  const writable = (containerSpec.mounts ?? []).filter(isWritable);
+function hasLocalData({ spec, orchestration }: Task): boolean {
+  const writable = (spec.containerSpec.mounts ?? []).filter(isWritable);
+  if (orchestration?.isOnSharedStorage === true) return false;
   return writable.every(({ type }) => type !== "cluster") && !writable.every(isShared);
 }
 
-/** Whether all nodes reach the volume's storage: it has a plugin, or a network address as with NFS. */
-export function isShared({
-  volumeOptions,
-}: {
+/** Whether the task may write to storage that is bound to its node. Only a plugin knows where its volumes lie. */
+function writesToNode({ spec, orchestration }: Task): boolean {
+  const isOfNode = (mount: Mount) => isWritable(mount) && !hasAddress(mount);
+  return (
+    orchestration?.isOnSharedStorage !== true && spec.containerSpec.mounts?.some(isOfNode) === true
+  );
+}
+
+interface WithDriver {
   readonly volumeOptions?: { readonly driverConfig?: object };
-}): boolean {
-  const { name, options } = (volumeOptions?.driverConfig ?? {}) as DriverConfig;
-  if (name !== undefined && name !== "" && name !== "local") return true;
+}
+
+/** Whether all nodes reach the volume's storage: it has a plugin, or a network address as with NFS. */
+export function isShared(mount: WithDriver): boolean {
+  return hasPlugin(mount) || hasAddress(mount);
+}
+
+function hasPlugin({ volumeOptions }: WithDriver): boolean {
+  const { name = "" } = (volumeOptions?.driverConfig ?? {}) as DriverConfig;
+  return name !== "" && name !== "local";
+}
+
+/** Whether the Engine itself mounts the volume from a server. */
+export function hasAddress(mount: WithDriver): boolean {
+  const { options } = (mount.volumeOptions?.driverConfig ?? {}) as DriverConfig;
   const { type = "", o = "", device = "" } = options ?? {};
-  if (/(^|,)r?bind(,|$)/.test(o)) return false;
-  const hasAddress = o.includes("addr=") || device.includes(":/") || device.startsWith("//");
-  return hasAddress || NETWORK_TYPES.has(type);
+  if (hasPlugin(mount) || /(^|,)r?bind(,|$)/.test(o)) return false;
+  return (
+    o.includes("addr=") ||
+    device.includes(":/") ||
+    device.startsWith("//") ||
+    NETWORK_TYPES.has(type)
+  );
 }
 
 interface DriverConfig {
@@ -101,9 +123,10 @@ export function dataWaitOf(node: Node | undefined): Wait {
   return node?.description?.isShuttingDown === true ? REBOOT_WAIT : DEFAULT_WAIT;
 }
 
-/** An anonymous volume ends with its task, and one in memory with its host. A reboot brings neither back. */
+/** An anonymous volume ends with its task, and one in memory with its host. A reboot brings neither back, and shared storage stays. */
 function outlastsReboot(mount: Mount, node: Node | undefined): boolean {
-  if (node?.description?.memoryVolumes?.includes(mount.source ?? "") === true) return false;
+  const { memoryVolumes = [], sharedVolumes = [] } = node?.description ?? {};
+  if ([...memoryVolumes, ...sharedVolumes].includes(mount.source ?? "")) return false;
   return isWritable(mount) && !isShared(mount) && mount.type !== "cluster" && Boolean(mount.source);
 }
 
@@ -112,7 +135,7 @@ export function failoverOf(task: Task, node?: Node): Wait {
   const { serviceAnnotations, spec, slot, status } = task;
   if (slot === undefined) return NO_WAIT;
   const mustWait =
-    keepsData(spec) || (task.jobIteration !== undefined && !isTerminal(status.state));
+    writesToNode(task) || (task.jobIteration !== undefined && !isTerminal(status.state));
   const isOnDisk = spec.containerSpec.mounts?.some((mount) => outlastsReboot(mount, node));
   const wait = isOnDisk ? dataWaitOf(node) : DEFAULT_WAIT;
   return LABELS.failover.of(serviceAnnotations.labels) ?? (mustWait ? wait : NO_WAIT);
@@ -121,7 +144,7 @@ export function failoverOf(task: Task, node?: Node): Wait {
 /** Whether the task's successors belong on its node. A job's task only waits, and may be tried again anywhere. */
 export function makesHome(task: Task): boolean {
   const hasLabel = LABELS.failover.isSet(task.serviceAnnotations.labels);
-  return keepsData(task.spec) || (hasLabel && failoverMsOf(task) > 0);
+  return writesToNode(task) || (hasLabel && failoverMsOf(task) > 0);
 }
 
 /** How long the task waits for an absent node. Infinite for `never`. */
@@ -158,7 +181,5 @@ export function isJobOutcomeUnknown(
 export function mayReclaimSlot(task: Task, node: Node | undefined): boolean {
   const { isGivenUp, isAtHome, isDismissed } = task.orchestration ?? {};
   if (isGivenUp !== true || isAtHome !== true || task.jobIteration !== undefined) return false;
-  return (
-    isDismissed !== true && isWanted(task) && !isDrainedOrGone(node) && hasLocalData(task.spec)
-  );
+  return isDismissed !== true && isWanted(task) && !isDrainedOrGone(node) && hasLocalData(task);
 }

@@ -1,6 +1,6 @@
 /** Updates and compares the records of copies. Pure. */
 import { defined, present } from "../../../base/data/defined.ts";
-import type { CopyRecord, CopyWriter, Task } from "../objects.ts";
+import type { CopyRecord, CopyWriter, Directory, Task } from "../objects.ts";
 
 /** The slot in a job's claim and record. Those of replicas begin with 1. */
 export const JOB_SLOT = 0;
@@ -33,30 +33,134 @@ export function isSameWriter(a: Pick<CopyWriter, "service" | "slot">, b: typeof 
   return a.service === b.service && a.slot === b.slot;
 }
 
-/** The record of a copy that the Engine lacks while it uses this disk. */
-export function asMissing(record: CopyRecord, disk: string): CopyRecord {
-  return { ...record, isMissing: true, ...present({ isDeleted: record.disk === disk }) };
+/** A record names a bind mount's source by its path. No volume's name begins with a slash. */
+export function isBoundPath(name: string): boolean {
+  return name.startsWith("/");
 }
 
-/** A node's records when the task starts to write the copy. The changed one comes last. */
+/** As "volume data" or "directory /srv/data". */
+export function nounOf(name: string): string {
+  return `${isBoundPath(name) ? "directory" : "volume"} ${name}`;
+}
+
+/** The copy that a node finds under a record's name. */
+export interface Sighting {
+  /** Undefined if the Engine has no such volume. */
+  readonly identity: string | undefined;
+  readonly disk: string;
+  /** Undefined if the node cannot look into it. */
+  readonly directory?: Directory | undefined;
+}
+
+/** Whether a task writes the copy at present, and whether one did at the node's previous look. */
+export interface CopyUse {
+  readonly isWritten: boolean;
+  readonly wasWritten: boolean;
+}
+
+/** The record of a copy that the Engine lacks while it uses this disk. */
+export function asMissing(record: CopyRecord, disk: string, mountPoint?: string): CopyRecord {
+  const isOnMount =
+    [record.mountPoint, mountPoint].includes(undefined) || record.mountPoint === mountPoint;
+  return {
+    ...record,
+    isMissing: true,
+    ...present({ isDeleted: record.disk === disk && isOnMount }),
+  };
+}
+
+/** The record after a look. Undefined if a user has filled a copy that its writers had left empty. */
+export function checkedRecord(
+  record: CopyRecord,
+  { identity, disk, directory }: Sighting,
+  { isWritten, wasWritten }: CopyUse,
+): CopyRecord | undefined {
+  const { isMissing: _missing, isDeleted: _deleted, content, ...found } = record;
+  if (identity !== record.identity) return asMissing(record, disk);
+  const isOfOlderVersion = record.directory === undefined;
+  const unchanged = { ...found, ...defined({ content }) };
+  if (directory === undefined) return isOfOlderVersion ? unchanged : record;
+  if (!isOfOlderVersion && !isInDirectory(record, directory))
+    return asMissing(record, disk, directory.mountPoint);
+  if (record.isShared === true) return unchanged;
+  const placed = { ...found, ...placeOf(directory) };
+  if (placed.directory === undefined || placed.isShared === true) return placed;
+  if (directory.hasFiles === true)
+    return content === "none" && !isWritten ? undefined : { ...placed, content: "files" };
+  // A task may empty its own directory, as a queue does. Its successor then lacks nothing.
+  if (content === "files" && (record.isMissing === true || !wasWritten))
+    return asMissing(record, disk);
+  if (isWritten) return placed;
+  // The directory of such a record may be the mount point of a disk that is away.
+  return isOfOlderVersion ? unchanged : { ...placed, content: "none" };
+}
+
+function isInDirectory(record: CopyRecord, { storage, identity }: Directory): boolean {
+  return record.isShared === true ? storage === "shared" : record.directory === identity;
+}
+
+/** Files in memory end with each reboot, so their loss is no news. */
+function placeOf(
+  directory: Directory | undefined,
+): Pick<CopyRecord, "directory" | "mountPoint" | "isShared"> {
+  if (directory?.storage !== "disk" && directory?.storage !== "shared") return {};
+  const { identity, mountPoint, storage } = directory;
+  return { directory: identity, mountPoint, ...present({ isShared: storage === "shared" }) };
+}
+
+/** Matches no directory, so the new writer's files do not count as the return of the lost ones. */
+const EMPTIED = "emptied";
+
+/** A node's records when the task starts to write the copy. They must be checked against it. The changed one comes last. */
 export function withWriter(
   records: readonly CopyRecord[],
   task: Task,
-  copy: Pick<CopyRecord, "volume" | "identity" | "disk" | "generation">,
+  {
+    directory,
+    ...copy
+  }: Pick<CopyRecord, "volume" | "identity" | "disk" | "generation"> & Pick<Sighting, "directory">,
 ): readonly CopyRecord[] {
   const isOfVolume = ({ volume }: { readonly volume: string }) => volume === copy.volume;
-  const old = records.find((each) => isOfVolume(each) && each.identity === copy.identity);
+  const old = records.findLast(
+    (each) => isOfVolume(each) && each.identity === copy.identity && each.isMissing !== true,
+  );
   // One node with a damaged turn must not make the reports of all others invalid.
   const turn = Math.min(Math.max(task.volumeTurn ?? 0, lastTurnOf(old)), Number.MAX_SAFE_INTEGER);
   const writer = { ...writerOf(task), serviceID: task.serviceID, taskID: task.id, turn };
   const writers = [...(old?.writers ?? []).filter((each) => !isSameWriter(each, writer)), writer];
   // A write to a copy that was sent on begins a new chain.
   const origin = task.movedCopies?.find(isOfVolume) ?? (old?.isSent ? undefined : old);
-  const continues = origin?.continues ?? [];
-  return [
-    ...records
-      .filter((each) => each !== old)
-      .map((each) => (isOfVolume(each) ? asMissing(each, copy.disk) : each)),
-    { ...copy, continues: continues.slice(-HISTORY_MAX), writers: writers.slice(-HISTORY_MAX) },
-  ];
+  const hasFiles = directory?.storage === "disk" && directory.hasFiles === true;
+  const isProvided = old === undefined && (hasFiles || directory?.storage === "shared");
+  const earlier = (record: CopyRecord): CopyRecord | [] => {
+    const missing = asMissing(record, copy.disk, directory?.mountPoint);
+    if (record.content === "none") return [];
+    if (isProvided && missing.isDeleted === true) return [];
+    if (isProvided && !hasLainBelow(directory, record)) return { ...missing, isReplaced: true };
+    const isEmptied = record.directory !== undefined && record.directory === directory?.identity;
+    return isEmptied ? { ...missing, directory: EMPTIED } : missing;
+  };
+  const { directory: known, mountPoint, isShared } = old ?? {};
+  const record: CopyRecord = {
+    ...copy,
+    ...(known === undefined
+      ? placeOf(directory)
+      : defined({ directory: known, mountPoint, isShared })),
+    ...(hasFiles ? { content: "files" } : {}),
+    ...(isProvided ? { providedAtMs: directory.changedAtMs ?? 0 } : {}),
+    continues: (origin?.continues ?? []).slice(-HISTORY_MAX),
+    writers: writers.slice(-HISTORY_MAX),
+  };
+  const others = records.filter((each) => each !== old);
+  return [...others.flatMap((each) => (isOfVolume(each) ? earlier(each) : each)), record];
+}
+
+/** Whether the record's disk may have hidden the directory. A user's copy is younger, or is mounted over the recorded one. */
+function hasLainBelow({ identity, mountPoint }: Directory, record: CopyRecord): boolean {
+  const birthOf = (text: string) => Number.parseInt(text.split("-")[1] ?? "", 36);
+  const isOver =
+    record.mountPoint !== undefined &&
+    mountPoint.startsWith(record.mountPoint.replace(/\/?$/, "/"));
+  const isDeeper = isOver && mountPoint !== record.mountPoint;
+  return !isDeeper && birthOf(identity) <= birthOf(record.directory ?? record.identity);
 }

@@ -1,11 +1,13 @@
 /** The named volumes that exist separately on each node, and the tasks that follow them (docs/guides/volumes.md). */
 
 import { onceForEach } from "../../../base/data/memo.ts";
+import { canonicalHostPath } from "../../../base/disk/host-path.ts";
 import { commandLine } from "../../../base/text/shell-command.ts";
 import { LABELS } from "../labels/label-table.ts";
 import type { Labels, Mount, Node, Task } from "../objects.ts";
-import { isShared } from "../tasks/failover.ts";
+import { hasAddress, isShared, isWritable } from "../tasks/failover.ts";
 import { expandText, type TemplateNode } from "../tasks/template.ts";
+import { isBoundPath } from "./copy-records.ts";
 
 export interface LocalVolume {
   readonly name: string;
@@ -59,14 +61,29 @@ export function mountedVolumesOf(task: Task): readonly string[] {
 }
 
 /** The same with the node's values in templates. */
-export function mountedVolumesOn({ id, description }: Node, task: Task): readonly string[] {
-  const node = { ...ANY_NODE, ...description, nodeID: id };
-  return (task.spec?.containerSpec?.mounts ?? [])
-    .filter(isLocalVolume)
-    .flatMap(({ source = "" }) =>
-      source.includes("{{") ? (expandText(task, node, source) ?? []) : source,
-    );
+export function mountedVolumesOn(node: Node, task: Task): readonly string[] {
+  return directoriesOn(node, task).filter((name) => !isBoundPath(name));
 }
+
+/** The names of its local volumes and of the paths that it may write, with the node's values in templates. */
+export function directoriesOn(node: Node, task: Task): readonly string[] {
+  return (task.spec?.containerSpec?.mounts ?? [])
+    .filter(isDirectory)
+    .flatMap((mount) => directoryNameOf(task, templateNodeOf(node), mount) ?? []);
+}
+
+/** Whether it has a local volume, or may write a path of its host. */
+export function hasDirectories(task: Task): boolean {
+  return task.spec?.containerSpec?.mounts?.some(isDirectory) === true;
+}
+
+function isDirectory(mount: Mount): boolean {
+  return isLocalVolume(mount) || (mount.type === "bind" && isWritable(mount));
+}
+
+const templateNodeOf = onceForEach(
+  ({ id, description }: Node): TemplateNode => ({ ...ANY_NODE, ...description, nodeID: id }),
+);
 
 /** The names of the local volumes that it may write, whether the task follows them or not. */
 export function writtenVolumesOf(task: Task): readonly string[] {
@@ -75,14 +92,31 @@ export function writtenVolumesOf(task: Task): readonly string[] {
     .map((mount) => sourceOf(task, mount));
 }
 
-/** The written volumes that outlive the task and are no cache, by their names on this node. */
+/** The written volumes and bound paths that outlive the task and are no cache, by their names on this node. */
 export function recordedVolumesOf(task: Task, node: TemplateNode): readonly string[] {
+  if (!followsVolumes(task.serviceAnnotations.labels)) return [];
   const names = (task.spec?.containerSpec?.mounts ?? [])
-    .filter((mount) => isLocalVolume(mount) && mount.readOnly !== true)
-    .flatMap(({ source = "" }) => expandText(task, node, source) ?? []);
-  return names.filter(
-    (name) => !name.includes(task.id) && followsVolumes(task.serviceAnnotations.labels),
-  );
+    .filter((mount) => isWritable(mount) && isDirectory(mount))
+    .flatMap((mount) => directoryNameOf(task, node, mount) ?? []);
+  return [...new Set(names)].filter((name) => !name.includes(task.id));
+}
+
+/** The name under which the node records the mount's source. */
+export function directoryNameOf(
+  task: Task,
+  node: TemplateNode,
+  { type, source = "" }: Mount,
+): string | undefined {
+  const name = source.includes("{{") ? expandText(task, node, source) : source;
+  return type === "bind" && name !== undefined ? canonicalHostPath(name) : name;
+}
+
+/** The directory that a volume with these driver options binds. */
+export function boundDeviceOf({
+  o = "",
+  device = "",
+}: Readonly<Record<string, string | undefined>> = {}): string | undefined {
+  return /(^|,)r?bind(,|$)/.test(o) && device.startsWith("/") ? device : undefined;
 }
 
 /** Containers of ended tasks keep a volume from being removed. The command fails while one runs. */
@@ -94,6 +128,43 @@ export function removalCommandOf(volume: string): string {
 export function hasVolume({ description }: Node, name: string): boolean | undefined {
   const names = description?.localVolumes;
   return names === undefined ? undefined : setOf(names).has(name);
+}
+
+/**
+ * Whether the node has a copy that counts. An empty directory is none, unless a writer uses it or has left it so.
+ * Undefined if the node does not tell, as for a bound path that is not empty.
+ */
+export function hasCopy(node: Node, name: string): boolean | undefined {
+  if (hasFiles(node, name) !== false) return isBoundPath(name) ? undefined : hasVolume(node, name);
+  return node.copyRecords?.some(({ volume, isMissing }) => volume === name && !isMissing) === true;
+}
+
+/** The node's last look into a volume or a bound path. Undefined if it cannot look, as with 0.7.0. */
+export function hasFiles({ description }: Node, name: string): boolean | undefined {
+  if (isAmong(description?.emptyVolumes, name)) return false;
+  return isAmong(description?.filledVolumes, name) ? true : undefined;
+}
+
+/** The word for a copy that the node lacks. */
+export function lackOn(node: Node | undefined, name: string): "empty" | "missing" {
+  return node !== undefined && hasFiles(node, name) === false ? "empty" : "missing";
+}
+
+export function isSharedOn(node: Node | undefined, name: string): boolean {
+  return isAmong(node?.description?.sharedVolumes, name);
+}
+
+/** Whether the task may write, and the node has found each of its writable mounts on a shared file system. */
+export function writesOnlySharesOn(node: Node, task: Task): boolean {
+  if (node.description?.sharedVolumes === undefined) return false;
+  const isOnShare = (mount: Mount) =>
+    hasAddress(mount) || isSharedOn(node, directoryNameOf(task, templateNodeOf(node), mount) ?? "");
+  const writable = (task.spec.containerSpec.mounts ?? []).filter(isWritable);
+  return writable.length > 0 && writable.every(isOnShare);
+}
+
+function isAmong(names: readonly string[] | undefined, name: string): boolean {
+  return names !== undefined && setOf(names).has(name);
 }
 
 export function isInMemory(node: Node | undefined, volume: string): boolean {

@@ -7,7 +7,7 @@ export interface VolumeWriter {
   readonly volume: string;
   readonly service: string;
   readonly slot: number;
-  /** The store's revision in which the replica's task was made. */
+  /** The store's revision in which the replica's task was made. Only leaders of 0.7.0 read it. */
   readonly madeAt: number;
 }
 

@@ -15,8 +15,12 @@ export interface VolumeCopyAnswer {
   readonly LeftBy: readonly string[];
   /** No task starts on the target of an incomplete move, or on the source of a complete one. */
   readonly Unusable?: "partial" | "stale";
-  /** A replica has its data in the copy, and the node does not list the volume. */
+  /** A replica has its data in the copy, and the volume is gone or has lost its files. */
   readonly IsMissing?: true;
+  /** Absent if the node cannot look into the copy. */
+  readonly HasFiles?: boolean;
+  /** The volume binds a directory of a shared file system. */
+  readonly IsShared?: true;
   /** Set if a replica has written several copies. Its present one has no `LastUse`. */
   readonly FirstUse?: string;
   readonly LastUse?: string;
@@ -27,6 +31,12 @@ export interface VolumesAnswer {
   readonly Volumes: readonly VolumeCopyAnswer[];
   /** Nodes that report no list. Only the volumes of their tasks are known. */
   readonly Unlisted: readonly string[];
+}
+
+/** The answer to `forget` and `return`. Absent from daemons of 0.7.0. */
+export interface VolumeChoiceAnswer {
+  /** What the command has done, in whole sentences. */
+  readonly Message?: string;
 }
 
 export interface VolumePolicyAnswer {

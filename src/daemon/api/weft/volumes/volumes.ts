@@ -2,9 +2,10 @@
 
 import { defined, present } from "../../../../base/data/defined.ts";
 import { ConflictError, NotFoundError } from "../../../../base/errors.ts";
+import { shortList } from "../../../../base/text/short-list.ts";
 import { nodeName, slotName } from "../../../../manager/causes/words.ts";
 import { copyOn, divergedCopiesOf, isUnusable } from "../../../../manager/local-volumes/copies.ts";
-import { openLossesOn } from "../../../../manager/local-volumes/stored-records.ts";
+import { lossesOn } from "../../../../manager/local-volumes/losses.ts";
 import {
   forgetCopies,
   forgetLeftCopies,
@@ -21,10 +22,16 @@ import type { Snapshot, Transaction } from "../../../../manager/store/store.ts";
 import { returnToUsableCopy } from "../../../../manager/volume-moves/move-writes.ts";
 import type { VolumePlace } from "../../../../shared/cluster/objects.ts";
 import { hasEnded } from "../../../../shared/cluster/tasks/task-lifecycle.ts";
-import { hasVolume, mountedVolumesOn } from "../../../../shared/cluster/volumes/local-volumes.ts";
+import { nounOf } from "../../../../shared/cluster/volumes/copy-records.ts";
+import {
+  hasFiles,
+  hasVolume,
+  isSharedOn,
+  mountedVolumesOn,
+} from "../../../../shared/cluster/volumes/local-volumes.ts";
 import { type Answer, type ApiCall, boolParam } from "../../request/call.ts";
 import { requireManager } from "../../request/manager.ts";
-import type { VolumeCopyAnswer, VolumesAnswer } from "./volumes-answer.ts";
+import type { VolumeChoiceAnswer, VolumeCopyAnswer, VolumesAnswer } from "./volumes-answer.ts";
 
 /** One fact about a copy. */
 interface Mention {
@@ -61,7 +68,11 @@ function mentionsIn(snapshot: Snapshot): readonly Mention[] {
           .filter((volume) => hasVolume(node, volume) !== false)
           .map((volume) => ({ volume, place, user: slotName(task) })),
       );
-    return [...listed, ...used, ...openLossesOn(node).map(({ volume }) => ({ volume, place }))];
+    return [
+      ...listed,
+      ...used,
+      ...lossesOn(snapshot, node).map(({ volume }) => ({ volume, place })),
+    ];
   });
   const ofClaims = placedClaims(snapshot).flatMap(({ claim, place }) =>
     [place, ...leftCopiesOf(claim)].map((each) => ({ volume: claim.volume, place: each })),
@@ -90,7 +101,9 @@ function encodeCopy(snapshot: Snapshot, mentions: readonly Mention[]): VolumeCop
       .sort(),
     LeftBy: leftBy.map(({ claim }) => claimantOf(claim)).sort(),
     ...present({ IsMissing: state === "missing" || (node && hasVolume(node, volume) === false) }),
+    ...present({ IsShared: isSharedOn(node, volume) }),
     ...defined({
+      HasFiles: node && hasFiles(node, volume),
       Unusable: isUnusable(state) ? state : undefined,
       FirstUse: diverged[0]?.firstUse,
       LastUse: diverged[0]?.lastUse,
@@ -100,44 +113,64 @@ function encodeCopy(snapshot: Snapshot, mentions: readonly Mention[]): VolumeCop
 
 export async function postVolumeForget({ context, query }: ApiCall): Promise<Answer> {
   const { store } = requireManager(context);
-  await store.update((tx) =>
-    forgetNamedCopy(tx, query.get("volume") ?? "", query.get("node") ?? ""),
-  );
-  return { status: 200, body: {} };
+  const [volume, node] = [query.get("volume") ?? "", query.get("node") ?? ""];
+  const body: VolumeChoiceAnswer = {
+    Message: await store.update((tx) => forgetNamedCopy(tx, volume, node)),
+  };
+  return { status: 200, body };
 }
 
-/** Ends the claims on one copy, and the warnings about it. */
-export function forgetNamedCopy(tx: Transaction, volume: string, node: string): void {
-  const nodeIDs = mentionsOf(tx, volume, node).map(({ place }) => place.nodeID);
+/** Ends the claims on one copy, and the warnings about it. Returns the confirmation for the user. */
+export function forgetNamedCopy(tx: Transaction, volume: string, node: string): string {
+  const places = mentionsOf(tx, volume, node).map(({ place }) => place);
+  const nodeIDs = places.map(({ nodeID }) => nodeID);
+  const copy = `${nounOf(volume)} on ${places[0]?.name}`;
   // If the copy in use has replaced a lost one, the user means the lost one.
   const hasLoss = (id: string) =>
-    openLossesOn(tx.get("node", id)).some((each) => each.volume === volume);
+    lossesOn(tx, tx.get("node", id)).some((it) => it.volume === volume);
   const replaced = nodeIDs.find((id) => hasLoss(id) && isCopyInUse(tx, volume, id));
-  if (replaced !== undefined) return acceptLoss(tx, volume, replaced);
+  if (replaced !== undefined) {
+    acceptLoss(tx, volume, replaced);
+    return `Gave up the lost files of ${copy}. Its tasks continue with the present ones.`;
+  }
   const unused = nodeIDs.filter((id) => !isCopyInUse(tx, volume, id));
-  if (unused.length > 0) return forgetCopies(tx, volume, new Set(unused));
+  if (unused.length > 0) {
+    const claims = unused.flatMap((id) => copyOn(tx, volume, id)?.claims ?? []);
+    const owners = shortList([...new Set(claims.map(claimantOf))]);
+    forgetCopies(tx, volume, new Set(unused));
+    const whose = owners === "" ? "" : ` as the data of ${owners}`;
+    return `Gave up ${copy}${whose}. No task waits for it, and no file was deleted.`;
+  }
   if (!nodeIDs.some((id) => copyOn(tx, volume, id)?.leftBy.length))
-    throw new ConflictError(`a task uses volume ${volume} on ${node}: name the copy to give up`);
+    throw new ConflictError(`a task uses ${nounOf(volume)} on ${node}: name the copy to give up`);
   forgetLeftCopies(tx, volume, new Set(nodeIDs));
+  return `Gave up ${copy} for the replicas that have left it. Its present tasks keep it.`;
 }
 
 export async function postVolumeReturn({ context, query }: ApiCall): Promise<Answer> {
   const { store } = requireManager(context);
   const [volume, node] = [query.get("volume") ?? "", query.get("node") ?? ""];
-  await store.update((tx) => returnToNamedCopy(tx, volume, node, boolParam(query, "force")));
-  return { status: 200, body: {} };
+  const isForced = boolParam(query, "force");
+  const body: VolumeChoiceAnswer = {
+    Message: await store.update((tx) => returnToNamedCopy(tx, volume, node, isForced)),
+  };
+  return { status: 200, body };
 }
 
+/** Returns the confirmation for the user. */
 export function returnToNamedCopy(
   tx: Transaction,
   volume: string,
   name: string,
   isForced: boolean,
-): void {
+): string {
   const nodes = mentionsOf(tx, volume, name).flatMap((it) => tx.get("node", it.place.nodeID) ?? []);
   const node = nodes.find(({ status }) => status.state === "ready") ?? nodes[0];
   if (node === undefined) throw new ConflictError(`${name} was removed: let it join again`);
   returnToUsableCopy(tx, volume, node, isForced);
+  const owners = shortList((copyOn(tx, volume, node.id)?.claims ?? []).map(claimantOf));
+  const whose = owners === "" ? "" : ` as the data of ${owners}`;
+  return `Chose volume ${volume} on ${nodeName(node)}${whose}. Its tasks continue there, and no file was deleted.`;
 }
 
 /** A host that has joined again has two nodes of one name. */

@@ -1,0 +1,233 @@
+/** The three rules, with nodes that look into their directories. test/sim/procedures types whole procedures. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { NODE_FEATURES } from "../../shared/cluster/nodes/node-features.ts";
+import type { CopyRecord, Mount, NodeDescription } from "../../shared/cluster/objects.ts";
+import { makeNode } from "../../shared/cluster/testing/factories.ts";
+import { diagnoser } from "../causes/diagnosis.ts";
+import { markAllUnknown, setNodeReachable } from "../dispatcher/nodes/node-writes.ts";
+import { SimulatedCluster } from "../orchestrator/testing/simulated-cluster.ts";
+import {
+  DATA,
+  deploy,
+  scale,
+  setPolicy,
+  shutDown,
+} from "../orchestrator/testing/volume-clusters.ts";
+import { forgetCopies } from "./volume-choices.ts";
+
+const BIND: Mount = { type: "bind", source: "/srv", target: "/data" };
+const GLOBAL = { mode: { global: {} } };
+
+type Look = "empty" | "filled" | "shared";
+
+/** A cluster with `stay`, in which `db` has started on n1. */
+async function started(mount = DATA, spec = {}, nodes = ["n1", "n2"]) {
+  const cluster = await SimulatedCluster.of(nodes);
+  const name = mount.source ?? "";
+  await setPolicy(cluster, "stay");
+  /** The node reports its look into the directory, and this record of the task that ran first. */
+  const report = async (id: string, look?: Look, record?: Partial<CopyRecord>, hostname = id) => {
+    const slot = first?.slot === undefined ? {} : { slot: first.slot };
+    const writers = [{ service: "db", serviceID: "db", taskID: first?.id ?? "", turn: 1, ...slot }];
+    const copy = { volume: name, identity: id, disk: "", generation: id, continues: [], writers };
+    const records = record === undefined ? [] : [{ ...copy, ...record }];
+    const fields: Partial<NodeDescription> = {
+      features: NODE_FEATURES,
+      localVolumes: look === undefined || mount.type === "bind" ? [] : [name],
+      ...(look && { [`${look}Volumes`]: [name] }),
+      ...(mount.type === "bind"
+        ? { copyRecords: [], bindRecords: records }
+        : { copyRecords: records }),
+    };
+    const { description = assert.fail() } = makeNode({ hostname, description: fields });
+    await setNodeReachable(cluster.store, id, { description, writers: [] });
+    await cluster.advance(1_000);
+  };
+  await deploy(cluster, "db", spec, [mount]);
+  const [first] = cluster.running("db");
+  for (const id of nodes.slice(1)) await report(id);
+  const causes = () => {
+    const snapshot = cluster.store.view();
+    const service = snapshot.get("service", "db") ?? assert.fail();
+    return diagnoser(snapshot, 0)(service).causes.filter(({ kind }) => kind !== "crash");
+  };
+  return {
+    cluster,
+    report,
+    causes,
+    /** The places of `db`, and its problems. */
+    outcome: () => [cluster.spread("db"), ...causes().map(({ problem }) => problem)],
+    async crash() {
+      for (const { id } of cluster.running("db")) await cluster.endTask(id, "failed");
+      await cluster.advance(60_000);
+    },
+    async forget(id: string) {
+      await cluster.store.update((tx) => forgetCopies(tx, name, new Set([id])));
+      await cluster.advance(10_000);
+    },
+    [Symbol.asyncDispose]: () => cluster[Symbol.asyncDispose](),
+  };
+}
+
+const FILES = { content: "files" } as const;
+const LOST = { ...FILES, isMissing: true } as const;
+
+for (const [what, mount, spec, nodes, problem] of [
+  ["a volume", DATA, {}, ["n1", "n2"], /waits for its data: volume data is empty on n1/],
+  ["a bind mount", BIND, {}, ["n1", "n2"], /waits for its data: directory \/srv is empty on n1/],
+  ["a global service's volume", DATA, GLOBAL, ["n1"], /volume data is empty on n1/],
+  ["a global service's bind mount", BIND, GLOBAL, ["n1"], /directory \/srv is empty on n1/],
+] as const) {
+  for (const end of ["its files are back", "a user has put files there", "a user gives them up"]) {
+    test(`a task waits if ${what} has lost its files, until ${end}`, async () => {
+      await using it = await started(mount, spec, [...nodes]);
+      await it.report("n1", "filled", FILES);
+      await it.report("n1", "empty", LOST);
+      await it.crash();
+      assert.equal(it.cluster.spread("db"), "");
+      assert.match(it.outcome().join(), problem);
+      const fix = it.causes()[0]?.fix ?? "";
+      assert.equal(fix.match(/run '([^']*)'/)?.[1], `weft volume forget ${mount.source} n1`);
+      assert.match(fix, /weft\.failover\.after=0/);
+      if (end === "a user gives them up") await it.forget("n1");
+      else await it.report("n1", "filled", end === "its files are back" ? FILES : LOST);
+      assert.equal(it.cluster.running("db").length, 1);
+      if (end !== "a user gives them up") assert.equal(it.cluster.spread("db"), "n1:1");
+    });
+  }
+}
+
+test("with leave, a task on an empty directory has a problem until a user replaces the files", async () => {
+  await using it = await started(BIND, {}, ["n1"]);
+  await setPolicy(it.cluster, "leave");
+  await it.report("n1", "empty", LOST);
+  assert.deepEqual(it.outcome(), ["n1:1"], "a container keeps its directory");
+  await it.crash();
+  assert.deepEqual(it.outcome(), [
+    "n1:1",
+    "the task may run without its data: directory /srv is empty on n1",
+  ]);
+  await it.report("n1", "filled", { ...LOST, isReplaced: true });
+  assert.deepEqual(it.outcome(), ["n1:1"]);
+});
+
+test("a drained copy without files holds its task only until the node has looked again", async () => {
+  await using it = await started();
+  await it.report("n1", "empty", {});
+  await it.cluster.changeNode("n1", { availability: "drain" });
+  assert.equal(it.cluster.spread("db"), "");
+  await it.report("n1", "empty", { content: "none" });
+  assert.deepEqual(it.outcome(), ["n2:1"]);
+});
+
+for (const [look, expected] of [
+  ["filled", "n2:1"],
+  ["empty", ""],
+] as const) {
+  test(`a new constraint ${expected ? "leads" : "does not lead"} a task to a user's ${look} volume`, async () => {
+    await using it = await started();
+    await it.report("n1", "filled", FILES);
+    await it.report("n2", look);
+    assert.deepEqual(it.outcome(), ["n1:1"]);
+    await scale(it.cluster, "db", 0);
+    await it.cluster.updateService("db", (spec) => ({
+      ...spec,
+      taskTemplate: { ...spec.taskTemplate, placement: { constraints: ["node.id==n2"] } },
+    }));
+    await scale(it.cluster, "db", 1);
+    assert.equal(it.cluster.spread("db"), expected);
+  });
+}
+
+for (const [what, fields, expected] of [
+  ["deleted", { isDeleted: true }, "n2:1"],
+  ["on a disk that is away", {}, ""],
+] as const) {
+  test(`a task ${expected ? "takes" : "does not take"} a user's files if its own copy is ${what}`, async () => {
+    await using it = await started();
+    await it.report("n1", "filled", FILES);
+    await scale(it.cluster, "db", 0);
+    await it.report("n2", "filled");
+    await it.report("n1", undefined, { ...LOST, ...fields });
+    await scale(it.cluster, "db", 1);
+    assert.equal(it.cluster.spread("db"), expected);
+  });
+}
+
+test("a drained node keeps its task from a user's files, and the advice offers those first", async () => {
+  await using it = await started();
+  await it.report("n1", "filled", FILES);
+  await it.report("n2", "filled");
+  await it.cluster.changeNode("n1", { availability: "drain" });
+  assert.equal(it.cluster.spread("db"), "");
+  assert.equal(it.causes()[0]?.fix.match(/run '([^']*)'/)?.[1], "weft volume return data n2");
+});
+
+for (const [mode, spec] of Object.entries({ replicated: {}, global: GLOBAL })) {
+  test(`a reinstalled host starts a ${mode} database only with files`, async () => {
+    await using it = await started(DATA, spec, ["n1"]);
+    await it.report("n1", "filled", FILES);
+    await it.cluster.changeNode("n1", { state: "down" });
+    await it.cluster.store.update((tx) => {
+      const { description: _, ...again } = makeNode({ id: "again", state: "unknown" });
+      tx.put("node", {
+        ...again,
+        status: { ...again.status, addr: tx.get("node", "n1")?.status.addr ?? "" },
+      });
+    });
+    const onNewNode = () => it.cluster.running("db").filter(({ nodeID }) => nodeID === "again");
+    await it.report("again", "empty", undefined, "n1");
+    await it.cluster.advance(60_000);
+    assert.deepEqual(onNewNode(), []);
+    await it.report("again", "filled", undefined, "n1");
+    assert.equal(onNewNode().length, 1);
+  });
+}
+
+for (const mount of [DATA, BIND]) {
+  test(`a task with a ${mount.type} on shared storage does not wait for a reboot`, async () => {
+    await using it = await started(mount);
+    await it.report("n1", "shared", { isShared: true });
+    await it.report("n2", "shared");
+    await shutDown(it.cluster, "n1");
+    const [successor] = it.cluster.running("db").filter(({ nodeID }) => nodeID === "n2");
+    assert.deepEqual(successor?.requiredShares, [mount.source]);
+  });
+
+  test(`a task with a ${mount.type} leaves a node that has lost the shared mount`, async () => {
+    await using it = await started(mount);
+    await setPolicy(it.cluster, "leave");
+    await it.report("n1", "shared", { isShared: true });
+    await it.report("n2", "shared");
+    await it.report("n1", "empty", { isShared: true, isMissing: true });
+    await it.crash();
+    assert.deepEqual(it.outcome(), ["n2:1"]);
+  });
+}
+
+for (const [what, mayBeOld, record, constraints, expected] of [
+  ["an ordinary start", false, {}, [], "n1:1"],
+  ["a restore", true, {}, [], ""],
+  ["a restore, if a constraint excludes that node", true, {}, ["node.id==n1"], "n1:1"],
+  ["a start whose store lacks a move", false, { isSent: true }, [], ""],
+] as const) {
+  test(`a stopped database ${expected ? "starts beside" : "waits for"} a node that is off after ${what}`, async () => {
+    await using it = await started();
+    await it.report("n1", "filled", FILES);
+    await scale(it.cluster, "db", 0);
+    await it.cluster.updateService("db", (spec) => ({
+      ...spec,
+      taskTemplate: { ...spec.taskTemplate, placement: { constraints } },
+    }));
+    await it.cluster.restart(() => markAllUnknown(it.cluster.store, { mayBeOld }));
+    // The waits of a restore outlast the next start.
+    await it.cluster.restart(() => markAllUnknown(it.cluster.store));
+    await it.report("n1", "filled", { ...FILES, ...record });
+    await scale(it.cluster, "db", 1);
+    if (constraints.length === 0) assert.equal(it.cluster.spread("db"), "", "n2 may reconnect");
+    await it.cluster.changeNode("n2", { state: "down" });
+    assert.equal(it.cluster.spread("db"), expected);
+    if (expected !== "") assert.deepEqual(it.outcome(), [expected]);
+  });
+}
