@@ -117,6 +117,9 @@ describe("the keeper beside an Engine", { skip }, () => {
     const inside = await host.container("both");
     const routes = (await inside.exec(["ip", "route"])).stdout;
     assert.match(routes, /^default via 169\.254\.1\.1 dev eth0/m);
+    // gluetun's kill switch admits clients only to the destinations of such routes.
+    assert.match(routes, /^10\.255\.0\.5 dev eth0 scope link/m);
+    assert.match(routes, /^10\.255\.0\.6 dev eth1 scope link/m);
     const links = (await inside.exec(["ip", "-o", "link"])).stdout;
     assert.match(links, /eth0@.* mtu 1450 /);
     assert.match(links, /eth1@.* mtu 1300 /);

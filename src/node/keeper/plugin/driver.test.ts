@@ -74,7 +74,10 @@ test("an endpoint is created, joined with a link, left and deleted without a tra
   assert.deepEqual(joined.response, {
     InterfaceName: { SrcName: "wca10000000000", DstPrefix: "eth" },
     Gateway: "169.254.1.1",
-    StaticRoutes: [{ Destination: "169.254.1.1/32", RouteType: 1, NextHop: "" }],
+    StaticRoutes: [
+      { Destination: "10.255.0.5/32", RouteType: 1, NextHop: "" },
+      { Destination: "169.254.1.1/32", RouteType: 1, NextHop: "" },
+    ],
   });
 
   const left = run(joined.state, { kind: "endpoint.leave", endpointID: first });
@@ -90,6 +93,7 @@ test("an endpoint with an IPv6 address has a gateway of that family too", () => 
   const { response, effects } = run(created.state, join(first));
   assert.equal(response["GatewayIPv6"], "fe80::1");
   assert.deepEqual(response["StaticRoutes"], [
+    { Destination: "10.255.0.5/32", RouteType: 1, NextHop: "" },
     { Destination: "169.254.1.1/32", RouteType: 1, NextHop: "" },
     { Destination: "fe80::1/128", RouteType: 1, NextHop: "" },
   ]);
@@ -101,7 +105,9 @@ test("exactly one endpoint of a sandbox returns the gateway, also when the call 
   const firstJoined = run(both.state, join(first));
   const secondJoined = run(firstJoined.state, join(second));
   assert.equal(secondJoined.response["Gateway"], undefined);
-  assert.equal(secondJoined.response["StaticRoutes"], undefined);
+  assert.deepEqual(secondJoined.response["StaticRoutes"], [
+    { Destination: "10.254.0.5/32", RouteType: 1, NextHop: "" },
+  ]);
   assert.equal(secondJoined.response["DisableGatewayService"], true);
   const again = run(secondJoined.state, join(first));
   assert.equal(again.response["Gateway"], "169.254.1.1");

@@ -195,6 +195,7 @@ function join(state: KeeperState, request: Of<"endpoint.join">): PluginResult {
       InterfaceName: { SrcName: peer, ...namingOf(endpoint) },
       // With a gateway here, the Engine adds no other way out.
       ...(gateway ? gatewaysOf(endpoint) : { DisableGatewayService: true }),
+      StaticRoutes: routesOf(endpoint, gateway).map(onLink),
     },
     effects: [{ kind: "link.create", link, peer, ...addresses, ...mtuOf(network) }],
   };
@@ -241,15 +242,17 @@ function mtuOf(
   return defined({ mtu, encryptionOverhead });
 }
 
-/** The gateway is outside the container's subnets, so it needs a route on the link itself (type 1). */
 function gatewaysOf({ addressIPv6 }: EndpointRecord) {
-  const route = onLink(`${TASK_GATEWAY}/32`);
-  if (addressIPv6 === undefined) return { Gateway: TASK_GATEWAY, StaticRoutes: [route] };
-  return {
-    Gateway: TASK_GATEWAY,
-    GatewayIPv6: TASK_GATEWAY6,
-    StaticRoutes: [route, onLink(`${TASK_GATEWAY6}/128`)],
-  };
+  return { Gateway: TASK_GATEWAY, ...defined({ GatewayIPv6: addressIPv6 && TASK_GATEWAY6 }) };
+}
+
+/**
+ * The gateway is outside the container's subnets, so it needs a route on the link itself. A firewall in the container, such as
+ * gluetun's, admits clients only to the subnets of such routes, so the own address gets one too. For IPv6 the kernel adds it.
+ */
+function routesOf({ address, addressIPv6 }: EndpointRecord, isGateway: boolean): string[] {
+  const toGateways = [`${TASK_GATEWAY}/32`, ...(addressIPv6 ? [`${TASK_GATEWAY6}/128`] : [])];
+  return [`${address}/32`, ...(isGateway ? toGateways : [])];
 }
 
 function onLink(Destination: string) {
