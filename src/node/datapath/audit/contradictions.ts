@@ -18,7 +18,7 @@ import {
 import type { MeshView } from "../desired/mesh-view.ts";
 import { type NetworkState, ruleKey } from "../desired/network-state.ts";
 import { type InterfaceAddresses } from "../desired/publish-interfaces.ts";
-import { isOwnRule, isReplyTable, preventsJump } from "../desired/reply-routes.ts";
+import { isEarlyRule, isOwnRule, isReplyTable } from "../desired/reply-routes.ts";
 import { markRulesOf } from "../host/mark-rules.ts";
 import { routingRule, vxlanLink } from "../host/read-network.ts";
 import type { OverlayState } from "../overlay/overlay-state.ts";
@@ -144,7 +144,7 @@ function isOtherRoute(event: EventOf<"route">, { view, network }: Applied): bool
 
 function isOtherRule({ rule, isDeleted }: EventOf<"rule">, { network }: Applied): boolean {
   // Flow offload pauses while the host has a routing rule by mark.
-  if (!isOwnRule(rule)) return markRulesOf([rule]).length > 0 || preventsJump(rule);
+  if (!isOwnRule(rule)) return markRulesOf([rule]).length > 0 || isEarlyRule(rule);
   return isDeepStrictEqual(routingRule(rule), network.rules.get(ruleKey(rule))) === isDeleted;
 }
 

@@ -179,6 +179,7 @@ export class KernelAudit {
       isOurForwarding4,
       proxyUID,
       mayJump,
+      replyPriority,
     } = this.#parts.known.appliedFacts ?? facts;
     return {
       ...facts,
@@ -189,6 +190,7 @@ export class KernelAudit {
       isOurForwarding4,
       proxyUID,
       mayJump,
+      replyPriority,
     };
   }
 }

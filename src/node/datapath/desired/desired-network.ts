@@ -24,7 +24,13 @@ import type { NetworkState, TaskLink, VxlanLink } from "./network-state.ts";
 import { routeKey, ruleKey } from "./network-state.ts";
 import type { NextHops } from "./reachable-endpoints.ts";
 import { endpointsByAddress } from "./reachable-endpoints.ts";
-import { JUMP_PEERS_MIN, jumpRules, replyRoute, replyRule } from "./reply-routes.ts";
+import {
+  JUMP_PEERS_MIN,
+  jumpRules,
+  REPLY_RULE_PRIORITY,
+  replyRoute,
+  replyRule,
+} from "./reply-routes.ts";
 import type { MarkLayout } from "./rules/mark.ts";
 
 export function desiredNetwork(
@@ -178,10 +184,11 @@ function routes6(view: MeshView, subnet6: string, hops: NextHops, mtus: PeerMTUs
 function replyRules(view: MeshView, facts: HostFacts, mark: MarkLayout): RoutingRule[] {
   if (view.localLinks.length === 0) return [];
   const subnets = [view.subnet, ...(view.subnet6 === undefined ? [] : [view.subnet6])];
-  const jumps = view.peers.length >= JUMP_PEERS_MIN && facts.mayJump;
+  const mayJump = facts.mayJump && facts.replyPriority === REPLY_RULE_PRIORITY;
+  const jumps = view.peers.length >= JUMP_PEERS_MIN && mayJump;
   return subnets.flatMap((subnet) => [
     ...(jumps ? jumpRules(subnet) : []),
-    ...view.peers.map(({ index }) => replyRule(index, subnet, mark)),
+    ...view.peers.map(({ index }) => replyRule(index, subnet, mark, facts.replyPriority)),
   ]);
 }
 

@@ -26,6 +26,8 @@ export interface HostFacts {
   readonly innerBridges: readonly string[];
   /** Whether a jump over Weft's routing rules would skip no rule of another program. */
   readonly mayJump: boolean;
+  /** The priority of the routing rules for replies, which must precede those of wg-quick. */
+  readonly replyPriority: number;
   /** The user of the proxy's connections. Undefined on a host without HAProxy. */
   readonly proxyUID: number | undefined;
   /** Whether the host's firewall filters IPv6 packets by reverse path, as firewalld's IPv6_rpfilter does. */

@@ -20,7 +20,7 @@ import { type MarkLayout, replyMark } from "./rules/mark.ts";
  */
 export const REPLY_RULE_PRIORITY = 999;
 /** The protocol "kernel". systemd-networkd deletes foreign routing rules of all other protocols. */
-export const REPLY_RULE_PROTOCOL = 2;
+const REPLY_RULE_PROTOCOL = 2;
 const JUMP_PRIORITY = REPLY_RULE_PRIORITY - 1;
 const LANDING_PRIORITY = REPLY_RULE_PRIORITY + 1;
 /** The rules for fewer nodes cost a packet too little to measure. */
@@ -35,14 +35,40 @@ export function replyRoute(nodeIndex: number, nextHop: string): Route {
 }
 
 /** `subnet`: the addresses of tasks. Other programs may use the same bits of the mark for other packets. */
-export function replyRule(nodeIndex: number, subnet: string, mark: MarkLayout): RoutingRule {
+export function replyRule(
+  nodeIndex: number,
+  subnet: string,
+  mark: MarkLayout,
+  priority: number,
+): RoutingRule {
   return {
-    priority: REPLY_RULE_PRIORITY,
+    priority,
     from: subnet,
     mark: replyMark(mark, nodeIndex),
     mask: mark.mask,
     table: tableOf(nodeIndex),
   };
+}
+
+/**
+ * wg-quick sends all packets without its own mark into the VPN. Its rules name no priority, so the kernel puts them before
+ * all others, and the replies' rules must then move ahead. Below the priority 1 the kernel would reverse two such rules.
+ */
+export function replyPriorityAmong(rules: readonly ListedRule[]): number {
+  const early = rules.filter((rule) => isEarlyRule(rule) && rule.priority > 1);
+  if (!early.some(({ isInverted, mask }) => isInverted && mask !== 0)) return REPLY_RULE_PRIORITY;
+  return Math.min(...early.map(({ priority }) => priority)) - 1;
+}
+
+/** Whether this rule of another program may decide before the replies' rules do. */
+export function isEarlyRule(rule: ListedRule): boolean {
+  return rule.priority <= REPLY_RULE_PRIORITY && !isOwnRule(rule);
+}
+
+/** A rule that has moved ahead has the protocol of Weft's routes. Version 0.7.0 would not know it as its own otherwise. */
+export function protocolOf({ priority, table }: RoutingRule): number {
+  const hasMoved = table !== NO_TABLE && priority < REPLY_RULE_PRIORITY;
+  return hasMoved ? ROUTE_PROTOCOL : REPLY_RULE_PROTOCOL;
 }
 
 /** Lets all packets but those of tasks skip the nodes' rules. */
@@ -56,7 +82,7 @@ export function jumpRules(subnet: string): readonly RoutingRule[] {
 
 /** Whether the jump could skip this rule of another program. */
 export function preventsJump(rule: ListedRule): boolean {
-  return rule.priority >= JUMP_PRIORITY && rule.priority < LANDING_PRIORITY && !isOwnRule(rule);
+  return rule.priority >= JUMP_PRIORITY && isEarlyRule(rule);
 }
 
 /** The kernel's own rule for VRFs has the same priority and protocol, and no source. */

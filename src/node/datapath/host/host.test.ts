@@ -24,6 +24,7 @@ it("logs a problem of the host once, and its end", () => {
       innerBridges: new Set(),
       markRules: [],
       mayJump: true,
+      replyPriority: 999,
       taskMTUs: new Map(),
     });
     host.reportHostProblems(view, makeFacts(view));

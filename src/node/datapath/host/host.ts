@@ -21,6 +21,7 @@ import {
 } from "../desired/host-facts.ts";
 import { type MeshView } from "../desired/mesh-view.ts";
 import type { NetworkState, VxlanLink } from "../desired/network-state.ts";
+import { REPLY_RULE_PRIORITY } from "../desired/reply-routes.ts";
 import type { HostFirewalls } from "../firewalls/host-firewalls.ts";
 import { addressBehindNAT } from "./local-address.ts";
 import { readProxyUID } from "./proxy-user.ts";
@@ -58,6 +59,7 @@ type HostReading = Pick<
   | "innerBridges"
   | "markRules"
   | "mayJump"
+  | "replyPriority"
   | "taskMTUs"
 >;
 
@@ -72,6 +74,7 @@ export class Host {
     innerBridges: new Set(),
     markRules: [],
     mayJump: false,
+    replyPriority: REPLY_RULE_PRIORITY,
     taskMTUs: new Map(),
   };
   #hostProblems: readonly string[] = [];
@@ -133,7 +136,7 @@ export class Host {
   ): Promise<HostFacts> {
     const { settings, firewalls, mayForward, isOffloading, keepsUnanswered, isForwardingLeft } =
       this.#components;
-    const { owners, innerBridges, mayJump } = this.#read;
+    const { owners, innerBridges, mayJump, replyPriority } = this.#read;
     const tunnel = network.links.get(LINK);
     const localAddress = await addressBehindNAT(view, (one) => owners.has(one));
     const address = localAddress ?? tunnelAddressOf(view.self);
@@ -164,6 +167,7 @@ export class Host {
       isOurForwarding4: isForwardingLeft() && (await settings.isOurForwarding4()),
       innerBridges: [...innerBridges].sort(),
       mayJump,
+      replyPriority,
       filtersPaths6: firewalls.filtersPaths6,
       dropsInput6: firewalls.dropsInput6,
       interfaces: this.addressesOf(published),

@@ -19,7 +19,7 @@ import {
 import { BRIDGE_PREFIX } from "../../../shared/mesh/overlay-links.ts";
 import type { NetworkState, TaskLink, VxlanLink } from "../desired/network-state.ts";
 import { routeKey, ruleKey, tunnelOf } from "../desired/network-state.ts";
-import { isOwnRule, preventsJump } from "../desired/reply-routes.ts";
+import { isOwnRule, preventsJump, replyPriorityAmong } from "../desired/reply-routes.ts";
 import { isEngineBridge } from "../desired/rules/engine-bridges.ts";
 import { markRulesOf } from "./mark-rules.ts";
 
@@ -47,6 +47,7 @@ export interface NetworkReading {
   /** Priorities of the host's routing rules that depend on a packet's mark. */
   readonly markRules: readonly number[];
   readonly mayJump: boolean;
+  readonly replyPriority: number;
   /** The MTU of each task's link. */
   readonly taskMTUs: ReadonlyMap<string, number>;
 }
@@ -72,6 +73,7 @@ export function decodeNetwork(listing: NetworkListing): NetworkReading {
     innerBridges: innerBridgesOf(others),
     markRules: markRulesOf(rules.filter((rule) => !isOwnRule(rule))),
     mayJump: !rules.some(preventsJump),
+    replyPriority: replyPriorityAmong(rules),
     taskMTUs: new Map(tasks.map(({ name, mtu }) => [name, mtu])),
   };
 }

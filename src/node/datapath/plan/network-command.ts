@@ -12,7 +12,7 @@ import {
 } from "../../../shared/mesh/kernel-names.ts";
 import { underlayOf } from "../desired/encrypted-underlay.ts";
 import type { TaskLink, VxlanLink } from "../desired/network-state.ts";
-import { REPLY_RULE_PROTOCOL } from "../desired/reply-routes.ts";
+import { protocolOf } from "../desired/reply-routes.ts";
 
 export type NetworkCommand =
   | { readonly kind: "link.add"; readonly name: string; readonly link: VxlanLink }
@@ -68,7 +68,7 @@ export function changesOf(command: NetworkCommand): readonly NetworkChange[] {
     case "route.delete":
       return [{ kind: command.kind, route: command.route, protocol: ROUTE_PROTOCOL }];
     case "rule.add":
-      return [{ ...command, protocol: REPLY_RULE_PROTOCOL }];
+      return [{ ...command, protocol: protocolOf(command.rule) }];
     case "neighbour.replace":
     case "neighbour.delete":
     case "fdb.replace":

@@ -203,5 +203,5 @@ const sameRule = sameFields<RoutingRule>({
   mask: "compared",
   table: "compared",
   othersGoTo: "compared",
-  priority: "ignored",
+  priority: "compared",
 });

@@ -81,6 +81,7 @@ export function makeFacts(view: MeshView): HostFacts {
     isOurForwarding4: false,
     innerBridges: ["docker0"],
     mayJump: true,
+    replyPriority: 999,
     proxyUID: 104,
     filtersPaths6: true,
     dropsInput6: true,

@@ -4,6 +4,7 @@ import { TASK_LINK_PREFIX } from "../../../shared/mesh/kernel-names.ts";
 import type { MeshNode, OverlayNetwork } from "../../../shared/mesh/mesh.ts";
 import type { HostFacts } from "../desired/host-facts.ts";
 import type { MeshView } from "../desired/mesh-view.ts";
+import { REPLY_RULE_PRIORITY } from "../desired/reply-routes.ts";
 import type { OverlayHost, OverlayOnHost } from "../overlay/desired-links.ts";
 import type { VirtualIP } from "../overlay/virtual-ips.ts";
 
@@ -62,6 +63,7 @@ export const TRIAL_FACTS: HostFacts = {
   isOurForwarding6: true,
   innerBridges: [],
   mayJump: true,
+  replyPriority: REPLY_RULE_PRIORITY,
   proxyUID: 0,
   filtersPaths6: true,
   dropsInput6: true,

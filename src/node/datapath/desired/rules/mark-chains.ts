@@ -1,4 +1,8 @@
-/** Chains that send replies back through the node that has forwarded the request, by a mark. */
+/**
+ * Chains that send replies back through the node that has forwarded the request, by a mark. Only routing needs the mark, so it
+ * is set after the last chain before routing, and removed before the first chain after it. Otherwise Tailscale would
+ * masquerade the clients of node 4, Calico would accept those of odd nodes, and wg-quick would erase the mark of datagrams.
+ */
 
 import { RETIRED_ZONES } from "../../../../kernel/conntrack/conntrack.ts";
 import type { Family } from "../../../../kernel/nft/family.ts";
@@ -11,27 +15,50 @@ import { besidePublished, type NamedChain, type RulesetInit } from "./chain-part
 import type { MarkLayout } from "./mark.ts";
 import { hex } from "./mark.ts";
 import { PRIORITY } from "./priorities.ts";
-import { TO_FIRST_REFUSAL } from "./task-refusals.ts";
 
 export function markChains(view: Topology, init: RulesetInit): readonly NamedChain[] {
-  const { mark } = init;
-  const rules = [TO_FIRST_REFUSAL, ...markPrerouting(view, init)];
+  const { mark, filtersPaths, filtersPaths6 } = init;
+  const afterRouting = (hook: "forward" | "input"): NamedChain => [
+    `unmark_${hook}`,
+    baseChain("filter", hook, PRIORITY.first, [`${isMarked(mark)} goto unmark`]),
+  ];
   return [
-    ["mark_prerouting", baseChain("filter", "prerouting", PRIORITY.mangle, rules)],
-    ...markInput(view, init),
+    [
+      "mark_prerouting",
+      baseChain("filter", "prerouting", PRIORITY.last, beforeRouting(view, init)),
+    ],
     ["mark_reply", chain(markReply(mark))],
-    ["mark_postrouting", baseChain("filter", "postrouting", PRIORITY.mangle, afterRouting(mark))],
+    afterRouting("forward"),
+    // Only requests have the mark here, because no reply is for this host.
+    ...(filtersPaths || filtersPaths6 ? [afterRouting("input")] : []),
     ["unmark", chain(unmark(mark))],
+    ...markForFirewalld(view, init),
+    ...markInput(view, init),
   ];
 }
 
 /** A task's reply has to return through the node that forwarded the request, because that node undoes its DNAT. */
-function markPrerouting(view: Topology, init: RulesetInit): string[] {
-  const { subnet, subnet6 } = view;
+function beforeRouting({ subnet }: Topology, init: RulesetInit): string[] {
   return [
     `ct direction reply ct original zone != 0 iifname "${TASK_LINKS}" jump mark_reply`,
     ...(init.filtersPaths ? [markForReversePath("ip", subnet)] : []),
-    ...(init.filtersPaths6 && subnet6 !== undefined ? [markForReversePath("ip6", subnet6)] : []),
+  ];
+}
+
+/**
+ * firewalld's IPv6_rpfilter needs the mark in its own rule. That rule is in iptables' mangle table, or in firewalld's table
+ * before or after routing. The mark is set before each of them, because wg-quick and `unmark` remove it in between.
+ */
+function markForFirewalld({ subnet6 }: Topology, init: RulesetInit): NamedChain[] {
+  if (!init.filtersPaths6 || subnet6 === undefined) return [];
+  const marks = [markForReversePath("ip6", subnet6)];
+  const unmarks = [`${isMarked(init.mark)} goto unmark`];
+  const { mangle, firewalld } = PRIORITY;
+  return [
+    ["firewalld_mangle", baseChain("filter", "prerouting", mangle - 1, marks)],
+    ["firewalld_prerouting", baseChain("filter", "prerouting", firewalld - 1, marks)],
+    ["firewalld_forward", baseChain("filter", "forward", firewalld - 1, marks)],
+    ["firewalld_unmark", baseChain("filter", "forward", firewalld + 1, unmarks)],
   ];
 }
 
@@ -77,14 +104,16 @@ function markReply(mark: MarkLayout): string[] {
   ];
 }
 
-function afterRouting({ flag }: MarkLayout): string[] {
-  return [`meta mark & ${hex(flag)} == ${hex(flag)} jump unmark`];
+function isMarked({ flag }: MarkLayout): string {
+  return `meta mark & ${hex(flag)} == ${hex(flag)}`;
 }
 
+/** On packets from other links than the mesh's, the same bits are another program's. */
 function unmark({ others }: MarkLayout): string[] {
+  const remove = `meta mark set meta mark & ${hex(others)}`;
   return [
-    // The encapsulated packet would inherit the mark.
-    `oifname "${LINK}" meta mark set meta mark & ${hex(others)} accept`,
+    `iifname "${LINK}" ${remove} accept`,
+    `iifname "${TASK_LINKS}" oifname "${LINK}" ${remove} accept`,
     // The node of this reply has left the cluster. The reply must not leave by an uplink with the task's address.
     `iifname "${TASK_LINKS}" ct direction reply ct original zone != 0 drop`,
   ];

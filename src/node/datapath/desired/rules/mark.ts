@@ -1,6 +1,7 @@
 /**
  * The bits of the packet mark that Weft uses: fourteen for the index of the node that a reply returns through, and a
- * flag for the routing rule. Other bits belong to other programs (Tailscale, Kubernetes, Calico) and stay unchanged.
+ * flag for the routing rule. Tailscale and Calico use some of the same bits, so mark-chains.ts hides them from their rules.
+ * The other bits stay unchanged.
  */
 import { InvalidParameterError } from "../../../../base/errors.ts";
 import { NODE_INDEX_BITS, NODE_INDEX_MAX } from "../../../../shared/mesh/mesh.ts";

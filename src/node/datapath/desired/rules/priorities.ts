@@ -1,5 +1,7 @@
 /** Priorities of Weft's chains. */
 export const PRIORITY = {
+  /** Before the chains of all other programs. */
+  first: -1_000_000_000,
   /** Before conntrack. */
   raw: -300,
   /** After conntrack, before routing. */
@@ -7,5 +9,9 @@ export const PRIORITY = {
   /** Shortly before the NAT chains of the Engine and of users, so that the mesh gets its published ports. */
   dstnat: -110,
   filter: 0,
+  /** The filter chains of firewalld's own table. */
+  firewalld: 10,
   srcnat: 90,
+  /** After the chains of all other programs. */
+  last: 1_000_000_000,
 } as const;

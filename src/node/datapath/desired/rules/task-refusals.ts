@@ -2,20 +2,22 @@
 
 import { PROBE_PORT } from "../../../../base/net/endpoint-probe.ts";
 import { type Family, suffixOf } from "../../../../kernel/nft/family.ts";
-import { chain } from "../../../../kernel/nft/ruleset.ts";
+import { baseChain, chain } from "../../../../kernel/nft/ruleset.ts";
 import { beginsWithout } from "../../../../kernel/nft/sctp-chunks.ts";
 import { LINK, TASK_LINKS } from "../../../../shared/mesh/kernel-names.ts";
 import { IS_REFUSAL } from "./balance.ts";
 import type { NamedChain } from "./chain-parts.ts";
+import { PRIORITY } from "./priorities.ts";
 
 /**
  * The rule for the entry node, after conntrack. Conntrack has then deleted the refused entry, so the client's next SYN is
  * balanced again. Probes provoke a refusal at the ports 0 and 1, which must pass.
  */
-export const TO_FIRST_REFUSAL = `${IS_REFUSAL} tcp sport > ${PROBE_PORT} ct direction reply ct original zone 0 jump first_refusal`;
+const TO_FIRST_REFUSAL = `${IS_REFUSAL} tcp sport > ${PROBE_PORT} ct direction reply ct original zone 0 jump first_refusal`;
 
 export function refusalChains(): readonly NamedChain[] {
   return [
+    ["refusal_prerouting", baseChain("filter", "prerouting", PRIORITY.mangle, [TO_FIRST_REFUSAL])],
     ["first_refusal", chain(firstRefusal())],
     ["first_refusal6", chain(dropFirstReset("ip6"))],
     ["sctp_of_task", chain(sctpOfTask())],
