@@ -81,6 +81,7 @@ export class Datapath {
   /** Stops waiting for containers. The kernel's state stays. */
   async stop(): Promise<void> {
     this.#audit.stop();
+    this.#parts.udp.cancelWaiting();
     await this.#parts.overlays.stop();
   }
 

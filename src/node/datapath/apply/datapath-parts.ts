@@ -148,7 +148,7 @@ export function datapathParts(components: DatapathComponents, init: DatapathInit
     executor,
     overlays,
     sandboxes,
-    udp: new UDPFlows({ conntrack, addresses: hostAddresses, log }),
+    udp: new UDPFlows({ conntrack, addresses: hostAddresses, clock, turns, log }),
     known: new KnownState(mark),
     offload: new MeshOffload({ offload: components.offload, host, meters }),
     encryption: new EncryptedTunnels({ kernel: keys, clock, log }),

@@ -1,9 +1,11 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { silentLogger } from "../../../base/logger.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import type { MeshEndpoint, MeshPort } from "../../../shared/mesh/mesh.ts";
 import type { MeshView } from "../desired/mesh-view.ts";
 import { makeEndpoint, makeFacts, makeService, makeView } from "../testing/datapath-views.ts";
+import { Turns } from "./turns.ts";
 import { UDPFlows } from "./udp-flows.ts";
 
 const FLOATING = "192.168.99.50";
@@ -20,7 +22,10 @@ function dns(endpoints: readonly MeshEndpoint[], port: Partial<MeshPort> = {}): 
 async function hostWith(first: Partial<MeshView>) {
   const host = { addresses: new Set(["192.168.99.100"]), fails: false };
   const scopes: unknown[] = [];
+  const [clock, turns] = [new FakeClock(), new Turns()];
   const flows = new UDPFlows({
+    clock,
+    turns,
     log: silentLogger,
     addresses: () => new Set(host.addresses),
     conntrack: {
@@ -30,7 +35,11 @@ async function hostWith(first: Partial<MeshView>) {
       },
     },
   });
-  const reviewsOf = async (work: Promise<void>) => work.then(() => scopes.splice(0));
+  const reviewsOf = async (work: Promise<void>, waitMs = 1_000) => {
+    await work;
+    clock.advance(waitMs);
+    return await turns.take(async () => scopes.splice(0));
+  };
   const follow = (overrides: Partial<MeshView>) => {
     const view = makeView(overrides);
     return reviewsOf(flows.follow({ view, facts: makeFacts(view) }));
@@ -86,6 +95,28 @@ describe("the review of UDP flows", () => {
     assert.deepEqual(await reviewsOf(flows.checkAddresses()), []);
     host.addresses.delete(FLOATING);
     assert.deepEqual(await reviewsOf(flows.checkAddresses()), ["all"], "without an event");
+  });
+
+  it("runs once for a burst of addresses, and at once for a floating one", async () => {
+    const { host, flows, follow, reviewsOf } = await hostWith(dns([ONE]));
+    const gain = async (destination: string, waitMs: number) => {
+      host.addresses.add(destination);
+      const route = { table: "255", destination, device: "eth0" };
+      await flows.noteRoutes([
+        { kind: "route", route, protocol: KERNEL, isDeleted: false, isOwn: false },
+      ]);
+      return (await reviewsOf(flows.checkAddresses(), waitMs)).length;
+    };
+    const reviewsOfBurst = async (subnet: string, changes: number) => {
+      let reviews = 0;
+      for (let at = 1; at <= changes; at++) reviews += await gain(`${subnet}.${at}`, 50);
+      return [reviews, (await reviewsOf(Promise.resolve())).length];
+    };
+    assert.deepEqual(await reviewsOfBurst("10.1.0", 60), [0, 1]);
+    assert.deepEqual(await reviewsOfBurst("10.2.0", 220), [2, 1], "changes for 11 s");
+    const { services = [] } = dns([ONE]);
+    await follow({ services: services.map((one) => ({ ...one, floating: [FLOATING] })) });
+    assert.equal(await gain(FLOATING, 0), 1);
   });
 
   it("does not miss an address that arrives during another change", async () => {
