@@ -1,4 +1,5 @@
 /** The local Engine's networks, including the placeholders for the cluster's networks. */
+
 import { isName } from "../../../manager/store/queries/finders.ts";
 import { NETWORK_LABEL } from "../../../shared/cluster/engine-labels.ts";
 import {
@@ -6,6 +7,7 @@ import {
   decodeNetwork,
   decodeNetworks,
 } from "../../../shared/docker/engine-objects.ts";
+import { looksLikeID } from "../../../shared/docker/id-prefixes.ts";
 import type { ApiCall } from "../request/call.ts";
 import { jsonOf } from "./engine-proxy.ts";
 
@@ -28,11 +30,15 @@ export async function engineNetwork(
   const path = `/networks/${encodeURIComponent(reference)}`;
   const answer = await context.engine.get(path, signal);
   const described = decodeNetwork(answer.status === 200 ? jsonOf(answer) : {});
+  const snapshot = context.backend.manager()?.store.view();
   const isByID =
     answer.status === 200 && described.Name !== reference && described.Id.startsWith(reference);
-  if (isByID && isName(context.backend.manager()?.store.view(), reference))
+  // The Engine refuses the beginning of several IDs. A worker does not know all names, so it has to ask the managers.
+  const isAmbiguous = answer.status === 400 && looksLikeID(reference);
+  if ((isByID || isAmbiguous) && isName(snapshot, reference))
     return { isMissing: true, isMistaken: true, described: decodeNetwork({}) };
-  return { isMissing: answer.status === 404, isMistaken: false, described };
+  const isMissing = answer.status === 404 || (isAmbiguous && snapshot === undefined);
+  return { isMissing, isMistaken: false, described };
 }
 
 /** All networks of the Engine; empty when it does not answer with 200. */

@@ -152,6 +152,19 @@ describe("a container of a user's own", () => {
     }
   });
 
+  it("is in the cluster's network when that name begins the IDs of several networks", async (t) => {
+    const network = makeOverlay({ id: "x-id", name: "db", spec: { attachable: true } });
+    await api.backend.store.update((tx) => tx.put("network", network));
+    t.mock.method(api.backend.attachments, "localName", () => undefined);
+    api.engine.answers.set("GET /networks/db", [400, '{"message":"network db is ambiguous"}']);
+    assert.equal((await post("/networks/db/disconnect", { Container: "x" }))[0], 404);
+    for (const role of ["manager", "worker"]) {
+      if (role === "worker") t.mock.method(api.backend, "manager", () => undefined);
+      await post("/containers/create?name=x", { HostConfig: { NetworkMode: "db" } });
+      assert.match(JSON.stringify(lastBody()), /10\.0\.1\.9/, role);
+    }
+  });
+
   it("is refused with Docker's text when the network is not attachable", async () => {
     const [status, answer] = await post("/containers/create?name=x", {
       HostConfig: { NetworkMode: "shut" },

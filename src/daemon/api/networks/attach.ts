@@ -35,10 +35,10 @@ import {
   decodeEndpoint,
   decodeRefusal,
 } from "../../../shared/docker/engine-objects.ts";
+import { SHORT_ID_LENGTH } from "../../../shared/docker/id-prefixes.ts";
 import type { AssignedAttachment, AttachmentRequest } from "../../../shared/protocol/assignment.ts";
 import { engineNetwork, isPlaceholder } from "../engine/engine-networks.ts";
 import { jsonOf } from "../engine/engine-proxy.ts";
-import { SHORT_ID_LENGTH } from "../relay/local-names.ts";
 import { type Answer, type ApiCall, bodyOf, param, passOn } from "../request/call.ts";
 import { inventName } from "../services/service-names.ts";
 import { hiddenAliases } from "./aliases.ts";
@@ -166,8 +166,12 @@ function unknownNetwork(network: string): NotFoundError {
 /** Uses the placeholder's name. The address is released when the container has left. */
 export async function disconnectNetwork(call: ApiCall): Promise<Answer> {
   const body = await bodyOf(call);
-  const local = await localNetwork(call, param(call, "id"));
-  if (local === undefined) return await passOn(call, { body });
+  const network = param(call, "id");
+  const local = await localNetwork(call, network);
+  if (local === undefined) {
+    if (!(await engineNetwork(call, network)).isMistaken) return await passOn(call, { body });
+    throw new NotFoundError(`network ${network} not found`);
+  }
   const path = `/networks/${encodeURIComponent(local)}/disconnect`;
   const answer = await forwarded(call, "POST", path, jsonOf({ body }));
   call.context.backend.member()?.agent.attachments.markDirty();

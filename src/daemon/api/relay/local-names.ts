@@ -1,13 +1,12 @@
 /** Finds the objects of this host that have the name of a task or service. They come first. */
+
 import { recordOf } from "../../../base/data/decode.ts";
 import { NotFoundError } from "../../../base/errors.ts";
 import { isName } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
+import { SHORT_ID_LENGTH } from "../../../shared/docker/id-prefixes.ts";
 import { type EngineProxy, jsonOf } from "../engine/engine-proxy.ts";
 import { unversioned } from "../server/router.ts";
-
-/** A shorter name matches the beginning of an ID by chance: `db` does so for one container in 256. */
-export const SHORT_ID_LENGTH = 12;
 
 export async function isLocalContainer(engine: EngineProxy, name: string): Promise<boolean> {
   const container = await described(engine, `/containers/${encodeURIComponent(name)}/json`);

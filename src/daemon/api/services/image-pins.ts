@@ -25,6 +25,7 @@ import { stackOf } from "../../../shared/cluster/services/start-order.ts";
 import { isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
 import { hasEnded } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { decodeImage } from "../../../shared/docker/engine-objects.ts";
+import { imageByName } from "../../../shared/docker/id-prefixes.ts";
 import { isSameImage } from "../../../shared/docker/image-names.ts";
 import { isFromRegistry } from "../../../shared/protocol/image-identity.ts";
 import { jsonOf } from "../engine/engine-proxy.ts";
@@ -71,7 +72,7 @@ async function imageFor(call: ApiCall): Promise<ImageChoice> {
   }
   const kind = pinWithoutLookup(call, stored?.spec, spec);
   if (kind === undefined) return undefined;
-  const path = `/images/${encodeURIComponent(name)}/json`;
+  const path = `/images/${encodeURIComponent(imageByName(name))}/json`;
   const answer = await engine.askIfRunning("GET", path, call.signal);
   if (answer.status !== 200) return undefined;
   const local = foundIn(answer);

@@ -2,13 +2,18 @@
  * `/distribution/IMAGE/json`: the registry's description of an image. Docker's CLI reads the digest here before it
  * creates a service, and continues without one after an error.
  */
+import { imageByName } from "../../../shared/docker/id-prefixes.ts";
 import { lookupWith } from "../engine/image-lookups.ts";
 import { type Answer, type ApiCall, param, passOn } from "../request/call.ts";
 
 /** The registry has as long as the Engine waits. After an earlier error, a deploy would keep its old image. */
 export async function inspectDistribution(call: ApiCall): Promise<Answer> {
   const { engine, lookups } = call.context;
-  const here = await engine.get(call.url.replace("/distribution/", "/images/"), call.signal);
+  const local = call.url.replace(
+    /\/distribution\/(.*)(?=\/json)/,
+    (_, image: string) => `/images/${imageByName(image)}`,
+  );
+  const here = await engine.get(local, call.signal);
   await passOn(call);
   lookups.note(param(call, "image"), lookupWith(here, call.response.statusCode !== 200));
   return undefined;

@@ -8,6 +8,7 @@ import { isOfIPv6 } from "../../../base/net/ip-address.ts";
 import { TASK_LABEL, TASK_NAME_LABEL } from "../../../shared/cluster/engine-labels.ts";
 import { IFNAME_OPTION, MESH_PREFIX } from "../../../shared/cluster/networks/endpoint-options.ts";
 import type { HealthConfig, Mount, Privileges } from "../../../shared/cluster/objects.ts";
+import { imageByName } from "../../../shared/docker/id-prefixes.ts";
 import { INTERFACE_OPTION } from "../../../shared/plugins/network-plugin.ts";
 import type { ContainerConfig, ContainerNetwork } from "../engine.ts";
 import { hostOptionsOf } from "./host-options.ts";
@@ -26,7 +27,7 @@ export interface CreatingHost {
 export function createBody(config: ContainerConfig, host: CreatingHost = {}): Json {
   const first = config.networks?.[0];
   return defined({
-    Image: config.image,
+    Image: imageByName(config.image),
     Labels: { ...config.labels, [TASK_LABEL]: config.taskID, [TASK_NAME_LABEL]: config.name },
     Entrypoint: config.entrypoint,
     Cmd: config.args,

@@ -2,6 +2,7 @@
  * Calls Docker's plugins of this host: managed plugins (`docker plugin install`) and legacy ones. The protocol is JSON over
  * HTTP, mostly on a unix socket.
  */
+
 import type { IncomingMessage, RequestOptions } from "node:http";
 import { join, relative } from "node:path";
 import { type Clock, delay } from "../../../base/clock.ts";
@@ -13,6 +14,7 @@ import {
   decodePlugin,
   decodePluginAnswer,
 } from "../../../shared/docker/engine-objects.ts";
+import { imageByName } from "../../../shared/docker/id-prefixes.ts";
 import {
   type ManagedPlugin,
   type Plugin,
@@ -76,7 +78,7 @@ export class DockerPlugins implements Plugins {
   }
 
   async #managed(name: string, capability: string): Promise<Managed | undefined> {
-    const path = name.split("/").map(encodeURIComponent).join("/");
+    const path = imageByName(name).split("/").map(encodeURIComponent).join("/");
     const found = await this.#engine.call("GET", `/plugins/${path}/json`).catch(onlyNotFound);
     if (found === undefined) return undefined;
     const { Id: id, Enabled, Config } = decodePlugin(found);

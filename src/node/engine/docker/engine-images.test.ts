@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { decodeImage } from "../../../shared/docker/engine-objects.ts";
 import { identityOf } from "../../../shared/protocol/image-identity.ts";
 import { FakeEngineSocket } from "../testing/fake-engine-socket.ts";
-import { EngineImages } from "./engine-images.ts";
+import { EngineImages, inspectImage } from "./engine-images.ts";
 
 const BUILT = {
   Id: "sha256:built",
@@ -103,4 +103,15 @@ test("an archive that ends with the Engine's error is rejected", async () => {
   });
   const archive = await new EngineImages(engine.client).save(BUILT.Id, AbortSignal.any([]));
   await assert.rejects(buffer(archive?.stream ?? Readable.from([])), /incomplete/);
+});
+
+test("takes a short name of an image for no beginning of an ID", async () => {
+  const Id = `sha256:${"db47".repeat(16)}`;
+  await using engine = await FakeEngineSocket.serve(({ url = "" }, response) => {
+    const name = decodeURIComponent(url.split("/").at(-2) ?? "");
+    response.statusCode = Id.startsWith(`sha256:${name}`) ? 200 : 404;
+    response.end(JSON.stringify({ Id }));
+  });
+  assert.equal(await inspectImage(engine.client, "db"), undefined);
+  assert.equal((await inspectImage(engine.client, "db47db47db47"))?.Id, Id);
 });

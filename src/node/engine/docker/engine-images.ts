@@ -3,6 +3,7 @@
  * An image that the user has named gets no such tag. A prune keeps only one name of an image in use, and might remove
  * the user's.
  */
+
 import { createHash } from "node:crypto";
 import { Readable } from "node:stream";
 import { recordOf } from "../../../base/data/decode.ts";
@@ -14,6 +15,7 @@ import {
   decodeImageRows,
   decodeLoadProgress,
 } from "../../../shared/docker/engine-objects.ts";
+import { imageByName } from "../../../shared/docker/id-prefixes.ts";
 import {
   hasRegistryDigest,
   identityOf,
@@ -168,13 +170,13 @@ function marksOf({ RepoTags }: ImageNames): string[] {
   return marks.map((name) => DIGEST_PREFIX + name.slice(REPOSITORY.length + 1));
 }
 
-/** The Engine gets the name as the user wrote it, since it may also be an image's ID. Undefined if it lacks the image. */
+/** The name may also be an image's ID. Undefined if it lacks the image. */
 export async function inspectImage(
   client: EngineClient,
   name: string,
 ): Promise<DockerImage | undefined> {
   try {
-    const path = `/images/${encodeURIComponent(name)}/json`;
+    const path = `/images/${encodeURIComponent(imageByName(name))}/json`;
     return decodeImage(await client.call("GET", path, { isUnversioned: true }));
   } catch (error) {
     if (error instanceof NotFoundError) return undefined;

@@ -3,6 +3,7 @@ import { it } from "node:test";
 import { recordOf } from "../../../base/data/decode.ts";
 import { containerOptionsOf } from "../../../shared/cluster/tasks/container-labels.ts";
 import { createBody } from "./container-create.ts";
+import { hostOptionsOf } from "./host-options.ts";
 
 it("container options reach the Engine as from docker run, after the spec's own privileges", () => {
   const options = containerOptionsOf({
@@ -42,4 +43,17 @@ it("container options reach the Engine as from docker run, after the spec's own 
     IpcMode: "shareable",
     PidMode: "host",
   });
+});
+
+it("a short name of another container passes for no beginning of an ID", () => {
+  const modesOf = (name: string) => {
+    const { IpcMode, PidMode } = hostOptionsOf({
+      ipc: `container:${name}`,
+      pid: `container:${name}`,
+    });
+    return [IpcMode, PidMode];
+  };
+  assert.deepEqual(modesOf("db"), ["container:/db", "container:/db"]);
+  for (const name of ["vpn", "db47db47db47"])
+    assert.deepEqual(modesOf(name), [`container:${name}`, `container:${name}`]);
 });

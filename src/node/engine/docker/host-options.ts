@@ -1,7 +1,9 @@
 /** Converts container options to fields of the Engine's HostConfig, as `docker run` does. Pure. */
+
 import type { Json } from "../../../base/data/decode.ts";
 import { defined } from "../../../base/data/defined.ts";
 import type { ContainerOptions } from "../../../shared/cluster/tasks/container-labels.ts";
+import { isShortLikeID } from "../../../shared/docker/id-prefixes.ts";
 
 /** The Engine does not know this option. Docker's CLI sends empty lists of paths instead. */
 const UNMASKED = "systempaths=unconfined";
@@ -35,7 +37,12 @@ export function hostOptionsOf(
     SecurityOpt: [...securityOpts, ...labelled.filter((option) => option !== UNMASKED)],
     ...(labelled.includes(UNMASKED) ? { MaskedPaths: [], ReadonlyPaths: [] } : {}),
     ShmSize: options.shmBytes,
-    IpcMode: options.ipc,
-    PidMode: options.pid,
+    IpcMode: options.ipc && byContainerName(options.ipc),
+    PidMode: options.pid && byContainerName(options.pid),
   });
+}
+
+/** With a slash, the Engine finds only the container with that name. A task must not join another one's namespace. */
+function byContainerName(mode: string): string {
+  return mode.replace(/(?<=^container:).*/, (name) => (isShortLikeID(name) ? `/${name}` : name));
 }

@@ -142,3 +142,23 @@ it("forgets a network that is gone and unwanted", async () => {
   assert.deepEqual(known("old"), [false, ["fd00::9"]]);
   assert.deepEqual(known("wanted"), [true, []]);
 });
+
+it("makes a network whose name begins the IDs of several others", async () => {
+  await using engine = await FakeEngineSocket.serve((request, response) => {
+    response.statusCode = request.method === "GET" ? 400 : 201;
+    response.end('{"message":"network db is ambiguous (2 matches found based on ID prefix)"}');
+  });
+  await new PlaceholderNetworks(engine.client).ensure({ name: "db", subnets: ["10.0.1.0/24"] });
+  assert.equal(engine.asked.at(-1)?.call, "POST /networks/create");
+});
+
+it("sweeps a network whose name begins the ID of another one with a container", async () => {
+  const network = { Id: "4bz2", Name: "db", Driver: "macvlan", Labels: { "weft.network": "db" } };
+  const container = { Id: "87e7", NetworkSettings: { Networks: { own: { NetworkID: "db47" } } } };
+  await using engine = await FakeEngineSocket.serve(({ url = "" }, response) => {
+    const list = url.includes("/containers/") ? [container] : [network];
+    response.end(JSON.stringify(url.includes("?") ? list : network));
+  });
+  await new PlaceholderNetworks(engine.client).sweep(() => false);
+  assert.equal(engine.asked.at(-1)?.call, "DELETE /networks/4bz2");
+});

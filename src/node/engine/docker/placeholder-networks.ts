@@ -4,7 +4,7 @@
  */
 
 import { isDeepStrictEqual } from "node:util";
-import { type Json, listOf } from "../../../base/data/decode.ts";
+import { type Json } from "../../../base/data/decode.ts";
 import { defined } from "../../../base/data/defined.ts";
 import {
   ConflictError,
@@ -21,9 +21,11 @@ import { MTU_OPTION } from "../../../shared/cluster/networks/network-constants.t
 import type { LocalNetwork } from "../../../shared/cluster/objects.ts";
 import {
   type DockerNetwork,
+  decodeContainerRows,
   decodeNetwork,
   decodeNetworks,
 } from "../../../shared/docker/engine-objects.ts";
+import { looksLikeID } from "../../../shared/docker/id-prefixes.ts";
 import {
   KIND_OPTION,
   KIND_OVERLAY,
@@ -95,9 +97,8 @@ export class PlaceholderNetworks {
    */
   async #settingsOf({ configFrom }: LocalNetwork): Promise<DockerNetwork> {
     if (configFrom === undefined) return decodeNetwork({});
-    const path = `/networks/${encodeURIComponent(configFrom)}`;
-    const found = decodeNetwork(await this.#client.call("GET", path, { harmless: [404] }));
-    if (found.ConfigOnly && found.Name === configFrom) return found;
+    const found = await this.#named(configFrom);
+    if (found?.ConfigOnly === true) return found;
     throw new InvalidParameterError(
       `configuration network ${JSON.stringify(configFrom)} does not exist`,
     );
@@ -189,8 +190,11 @@ export class PlaceholderNetworks {
   /** Whether a container refers to the network, running or not. */
   async #hasContainer(name: string): Promise<boolean> {
     const filters = encodeURIComponent(JSON.stringify({ network: [name] }));
-    const path = `/containers/json?all=1&limit=1&filters=${filters}`;
-    return listOf(await this.#client.call("GET", path)).length > 0;
+    const answer = await this.#client.call("GET", `/containers/json?all=1&filters=${filters}`);
+    // The filter also matches networks whose IDs begin with the name.
+    return decodeContainerRows(answer).some(({ NetworkSettings }) =>
+      Object.hasOwn(NetworkSettings.Networks, name),
+    );
   }
 
   async #disconnectAll(found: EngineNetwork): Promise<void> {
@@ -207,13 +211,19 @@ export class PlaceholderNetworks {
   }
 
   async #find(name: string): Promise<EngineNetwork | undefined> {
+    const found = await this.#named(name);
+    return found && networkOf(found);
+  }
+
+  /** Without a network of this name, the Engine answers with one whose ID begins so, or refuses if there are several. */
+  async #named(name: string): Promise<DockerNetwork | undefined> {
     try {
       const path = `/networks/${encodeURIComponent(name)}`;
       const answer = decodeNetwork(await this.#client.call("GET", path));
-      // The Engine also accepts the beginning of an ID as a name.
-      return answer.Name === name ? networkOf(answer) : undefined;
+      return answer.Name === name ? answer : undefined;
     } catch (error) {
-      if (error instanceof NotFoundError) return undefined;
+      const isAmbiguous = error instanceof InvalidParameterError && looksLikeID(name);
+      if (error instanceof NotFoundError || isAmbiguous) return undefined;
       throw error;
     }
   }
