@@ -19,7 +19,6 @@ const CALICO = `
 iptables -t raw -I PREROUTING -j MARK --set-xmark 0/0xf0000
 iptables -t mangle -I PREROUTING -m mark --mark 0x10000/0x10000 -j ACCEPT
 iptables -I FORWARD -m mark --mark 0x10000/0x10000 -j ACCEPT
-iptables -I FORWARD -j MARK --set-xmark 0/0xe0000
 iptables -I INPUT -m mark --mark 0x10000/0x10000 -j ACCEPT`;
 
 /** For a peer with all addresses. Its rules are in either of two firewalls. */
