@@ -2,9 +2,11 @@
  * Versions of the JSON files that Weft keeps. A file carries the number of its format, and the oldest Weft version that reads
  * it. A file without a number has format 1. docs/internals/hacking.md lists the formats.
  */
+
 import { copyFileSync, existsSync } from "node:fs";
 import { SystemError } from "../errors.ts";
 import { VERSION } from "../version.ts";
+import { syncWritten } from "./files.ts";
 
 type Content = Readonly<Record<string, unknown>>;
 
@@ -61,7 +63,9 @@ export function readFormatted(path: string, text: string, format: FileFormat): C
 /** Keeps the file as it is before a migration from this format. */
 export function keepCopy(path: string, format: number): void {
   const copy = `${path}.format-${format}`;
-  if (existsSync(path) && !existsSync(copy)) copyFileSync(path, copy);
+  if (!existsSync(path) || existsSync(copy)) return;
+  copyFileSync(path, copy);
+  syncWritten(copy);
 }
 
 /** Undefined for a text that is not JSON. The parser's own message would quote the file, which may hold keys. */

@@ -1,4 +1,4 @@
-/** Writes files atomically, and explains errors of files and disks. */
+/** Changes files so that a power cut does not undo it, and explains errors of files and disks. */
 import {
   accessSync,
   closeSync,
@@ -6,15 +6,17 @@ import {
   existsSync,
   fchmodSync,
   fsyncSync,
+  lstatSync,
   mkdirSync,
   openSync,
+  readdirSync,
   readFileSync,
   renameSync,
   rmSync,
   writeFileSync,
 } from "node:fs";
 import { open, rename } from "node:fs/promises";
-import { dirname } from "node:path";
+import { dirname, join } from "node:path";
 import { InvalidParameterError, UnavailableError, WeftError } from "../errors.ts";
 
 /** The cause and the fix, by the system's error code. */
@@ -103,8 +105,16 @@ export function readIfPresent(path: string): string | undefined {
 
 /** Creates a directory that only this user can read, with its parents. */
 export function makePrivateDirectory(path: string): void {
+  makeDirectory(path, 0o700);
+}
+
+/** Creates a directory with its parents. The names of the new ones are on the disk when it returns. */
+export function makeDirectory(path: string, mode = 0o755): void {
   try {
-    mkdirSync(path, { recursive: true, mode: 0o700 });
+    const missing = [];
+    for (let each = path; !existsSync(each); each = dirname(each)) missing.push(each);
+    mkdirSync(path, { recursive: true, mode });
+    for (const made of missing) syncDirectory(dirname(made));
   } catch (error) {
     throw writeFailure(path, reasonOf(path, error));
   }
@@ -124,8 +134,8 @@ function reasonOf(path: string, error: unknown): unknown {
 }
 
 /**
- * Replaces the file, whose directory is created if it is missing. Only this user can read both. The content is on the
- * disk when it resolves.
+ * Replaces the file, whose directory is created if it is missing. Only this user can read both. The content and the
+ * name are on the disk when it resolves.
  */
 export async function replaceFile(path: string, text: string): Promise<void> {
   try {
@@ -133,6 +143,7 @@ export async function replaceFile(path: string, text: string): Promise<void> {
     const temporary = `${path}.new`;
     await writeSynced(temporary, "w", text);
     await rename(temporary, path);
+    await syncEntries(dirname(path));
   } catch (error) {
     throw writeFailure(path, error);
   }
@@ -157,15 +168,22 @@ async function writeSynced(path: string, flags: "w" | "a", text: string): Promis
   }
 }
 
+/** A user may write to a directory without the right to open it, and some file systems cannot sync a directory. */
+function cannotBeSynced(error: unknown): boolean {
+  return ["EACCES", "EINVAL", "ENOTSUP"].includes((error as NodeJS.ErrnoException).code ?? "");
+}
+
 /** The directory's new and renamed entries are on the disk when it resolves. */
 export async function syncEntries(path: string): Promise<void> {
-  const directory = await open(path, "r");
   try {
-    await directory.sync();
+    const directory = await open(path, "r");
+    try {
+      await directory.sync();
+    } finally {
+      await directory.close();
+    }
   } catch (error) {
-    throw writeFailure(path, error);
-  } finally {
-    await directory.close();
+    if (!cannotBeSynced(error)) throw writeFailure(path, error);
   }
 }
 
@@ -190,21 +208,53 @@ function replaceFileNow(path: string, text: string, mode: number): void {
   } finally {
     closeSync(file);
   }
-  renameSync(temporary, path);
-  syncDirectory(dirname(path));
+  moveFile(temporary, path);
 }
 
-function syncDirectory(path: string): void {
-  const directory = openSync(path, "r");
+function syncPath(path: string): void {
+  const file = openSync(path, "r");
   try {
-    fsyncSync(directory);
+    fsyncSync(file);
   } finally {
-    closeSync(directory);
+    closeSync(file);
   }
 }
 
-/** Removes the file, if there is one. It does not return after a loss of power. */
+function syncDirectory(path: string): void {
+  try {
+    syncPath(path);
+  } catch (error) {
+    if (!cannotBeSynced(error)) throw error;
+  }
+}
+
+/** Puts a file or a directory that another program has written on the disk, with all that it contains and with its name. */
+export function syncWritten(path: string): void {
+  try {
+    syncBelow(path);
+    syncDirectory(dirname(path));
+  } catch (error) {
+    throw writeFailure(path, error);
+  }
+}
+
+function syncBelow(path: string): void {
+  const entry = lstatSync(path);
+  if (entry.isFile()) syncPath(path);
+  if (!entry.isDirectory()) return;
+  for (const name of readdirSync(path)) syncBelow(join(path, name));
+  syncDirectory(path);
+}
+
+/** Renames a file or a directory. A power cut does not undo that. */
+export function moveFile(from: string, to: string): void {
+  renameSync(from, to);
+  for (const directory of new Set([dirname(to), dirname(from)])) syncDirectory(directory);
+}
+
+/** Removes the file, or the directory with its content, if there is one. It does not return after a power cut. */
 export function removeFile(path: string): void {
-  rmSync(path, { force: true });
+  if (lstatSync(path, { throwIfNoEntry: false }) === undefined) return;
+  rmSync(path, { recursive: true, force: true });
   syncDirectory(dirname(path));
 }

@@ -11,7 +11,7 @@ import { createHash } from "node:crypto";
 import { readFile, rm, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import type { JsonParts } from "../data/json-parts.ts";
-import { appendToFile, replaceFile, syncEntries } from "./files.ts";
+import { appendToFile, removeFile, replaceFile, syncEntries } from "./files.ts";
 
 const SEPARATOR = ",\n";
 /** A journal that would exceed its checkpoint by this many characters is replaced by a new checkpoint. */
@@ -72,8 +72,6 @@ export class JournaledFile {
   async #writeWhole(parts: JsonParts): Promise<void> {
     const text = parts.join(SEPARATOR);
     await replaceFile(this.path, text);
-    // Otherwise a power failure could leave the old checkpoint without its journal.
-    await syncEntries(dirname(this.path));
     if (await this.#hasJournal()) {
       await rm(this.#journal, { force: true });
       // The new checkpoint may equal the old one, to which the journal applies.
@@ -83,7 +81,7 @@ export class JournaledFile {
   }
 
   async remove(): Promise<void> {
-    for (const path of [this.path, this.#journal]) await rm(path, { force: true });
+    for (const path of [this.path, this.#journal]) removeFile(path);
   }
 
   async #remember(parts: JsonParts, lastText: string, room: number): Promise<void> {

@@ -16,7 +16,7 @@ import { pipeline } from "node:stream/promises";
 import { parseLargeJson, WHOLE_BYTES_MAX } from "../data/large-json.ts";
 import { ConflictError, messageOf } from "../errors.ts";
 import { plainText } from "../text/plain-text.ts";
-import { fileFailure, WrongFileError } from "./files.ts";
+import { fileFailure, syncEntries, WrongFileError } from "./files.ts";
 
 /** The file's bytes. Throws an error that names the path, the cause and the fix. */
 export function readUserFile(path: string): Buffer {
@@ -133,6 +133,7 @@ async function replace(
       throw new ConflictError(`cannot write ${path}: another command writes it at the same time`);
     }
     await rename(unfinished, path);
+    await syncEntries(dirname(path));
   } catch (error) {
     await rm(unfinished, { force: true });
     throw error;

@@ -4,7 +4,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { type Clock, delay } from "../../base/clock.ts";
 import { type Json, recordOf } from "../../base/data/decode.ts";
-import { toolFailure } from "../../base/disk/files.ts";
+import { syncWritten, toolFailure } from "../../base/disk/files.ts";
 import { ConflictError, messageOf, SystemError, UnavailableError } from "../../base/errors.ts";
 import { runProgram } from "../../base/process/program.ts";
 import { commandLine } from "../../base/text/shell-command.ts";
@@ -232,7 +232,7 @@ async function keepState(engine: EngineClient, backupFile: string): Promise<void
     const environment = { ...process.env, LC_ALL: "C" };
     const run = { environment, deadlineMs: BACKUP_MS_MAX };
     const { status, stderr } = await runProgram("tar", args, run);
-    if (status === 0) return;
+    if (status === 0) return syncWritten(backupFile);
     const reason = messageOf(toolFailure(backupFile, stderr));
     throw new SystemError(`the old Swarm's state cannot be kept, so this host stays: ${reason}`);
   } finally {

@@ -68,10 +68,11 @@ const ROTATE_LOGS = `file=/etc/docker/daemon.json
 if [ ! -e $file ] && [ ! -L $file ] && ! grep -rqs -e --log- /etc/default/docker /etc/systemd/system/docker.service*; then
   mkdir -p /etc/docker
   echo '{ "log-driver": "json-file", "log-opts": { "max-size": "10m", "max-file": "3" } }' >$file.new
+  sync $file.new
   mv $file.new $file
 fi`;
 
-/** The unit itself waits without a limit for a daemon that hangs. */
+/** The unit itself waits without a limit for a daemon that hangs. Without the sync, a power cut could undo the installation. */
 const START = `if ${IS_DAEMON_STALE} || ! systemctl -q is-active weft; then
   systemctl daemon-reload
   systemctl -q enable --now weft-keeper
@@ -81,7 +82,8 @@ const START = `if ${IS_DAEMON_STALE} || ! systemctl -q is-active weft; then
     journalctl -q -n 10 -u weft >&2
     exit 1
   }
-fi`;
+fi
+sync -f /etc /usr /var/lib`;
 
 export function remoteHost(ssh: Ssh): RemoteHost {
   const { destination } = ssh;

@@ -4,21 +4,21 @@
  * The Engine keeps its listening socket, and only the file gets another name. So the Engine is not restarted, and its
  * configuration does not change. Each change of the path is one rename(2), so there is always an API behind it.
  */
+
 import {
   existsSync,
   type FSWatcher,
   linkSync,
   lstatSync,
-  mkdirSync,
   realpathSync,
   renameSync,
   rmSync,
   symlinkSync,
   watch,
-  writeFileSync,
 } from "node:fs";
 import { basename, dirname } from "node:path";
 import type { Clock, Timer } from "../../base/clock.ts";
+import { makeDirectory, removeFile, writeFileAtomic } from "../../base/disk/files.ts";
 import { ConflictError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import { API_SOCKET, isClusterSocket, movedSocketOf } from "../../base/net/engine-socket.ts";
@@ -58,9 +58,9 @@ export class DockerSocket {
 
   /** Remembers the choice for later starts. */
   choose(api: "cluster" | "engine"): void {
-    if (api === "engine") return rmSync(this.#wantedFile, { force: true });
-    mkdirSync(dirname(this.#wantedFile), { recursive: true });
-    writeFileSync(this.#wantedFile, "");
+    if (api === "engine") return removeFile(this.#wantedFile);
+    makeDirectory(dirname(this.#wantedFile));
+    writeFileAtomic(this.#wantedFile, "", 0o644);
   }
 
   /** Moves the Engine's socket aside, and links the path to Weft's. */

@@ -1,6 +1,7 @@
 /** `swarm init`: a new cluster's store, with this node as its manager. */
-import { rmSync } from "node:fs";
+
 import { present } from "../../base/data/defined.ts";
+import { removeFile } from "../../base/disk/files.ts";
 import type { ClusterID, NetworkID, NodeID } from "../../base/ids.ts";
 import { newID } from "../../base/ids.ts";
 import {
@@ -76,7 +77,7 @@ export async function createCluster(
     return { store, certificates };
   } catch (error) {
     await store.close();
-    rmSync(storeDirectory(dataDir), { recursive: true, force: true });
+    removeFile(storeDirectory(dataDir));
     throw error;
   }
 }

@@ -1,8 +1,9 @@
 /** Follows what the managers send about this node itself: its role, its removal, and their addresses. */
 
-import { existsSync, rmSync } from "node:fs";
+import { existsSync } from "node:fs";
 import type { Clock, Timer } from "../../base/clock.ts";
 import { defined } from "../../base/data/defined.ts";
+import { removeFile } from "../../base/disk/files.ts";
 import { messageOf, UnavailableError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import { hostOf } from "../../base/net/host-port.ts";
@@ -198,7 +199,7 @@ export class NodeEventHandler implements NodeEvents {
     this.#restart(async ({ manager, state }) => {
       if (manager === undefined || manager.isOpen || manager.others.length === 0) return;
       await this.#runner.halt();
-      rmSync(etcdDirectory(this.#runner.storeDir), { recursive: true, force: true });
+      removeFile(etcdDirectory(this.#runner.storeDir));
       await this.#runner.restart(state);
     });
   }

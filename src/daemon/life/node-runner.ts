@@ -3,9 +3,9 @@
  * the node goes through `change`.
  */
 
-import { rmSync } from "node:fs";
 import type { Timer } from "../../base/clock.ts";
 import { defined } from "../../base/data/defined.ts";
+import { removeFile } from "../../base/disk/files.ts";
 import { messageOf, SystemError } from "../../base/errors.ts";
 import { stopAll } from "../../base/lifecycle.ts";
 import { Serial } from "../../base/serial.ts";
@@ -267,7 +267,7 @@ export class NodeRunner {
   }
 
   removeStore(): void {
-    rmSync(this.storeDir, { recursive: true, force: true });
+    removeFile(this.storeDir);
     removeReplaced(this.#init.dataDir);
   }
 

@@ -1,6 +1,6 @@
 /** Makes a node a manager, or a manager a worker. Both begin at the other managers, and end with the node's new components. */
 
-import { rmSync } from "node:fs";
+import { removeFile } from "../../base/disk/files.ts";
 import { withPort } from "../../base/net/host-port.ts";
 import { checkEtcd } from "../../manager/etcd/etcd-version.ts";
 import { etcdDirectory, StoreBackendFile } from "../../manager/etcd/store-backend-file.ts";
@@ -33,7 +33,7 @@ export async function becomeManager(
   const keys = new StoreKeys(runner.storeDir);
   keys.accept(answer.keys);
   await runner.halt();
-  rmSync(etcdDirectory(runner.storeDir), { recursive: true, force: true });
+  removeFile(etcdDirectory(runner.storeDir));
   const advertiseAddr = answer.managers[nodeID] ?? addr;
   const next: SavedState = {
     nodeID,

@@ -1,5 +1,4 @@
 /** The file `<data-dir>/node.json`, with the node's identity and role across restarts. It contains no secrets. */
-import { rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import * as v from "valibot";
 import {
@@ -8,7 +7,12 @@ import {
   NewerFormatError,
   readFormatted,
 } from "../../base/disk/file-format.ts";
-import { makePrivateDirectory, readIfPresent, writeFileAtomic } from "../../base/disk/files.ts";
+import {
+  makePrivateDirectory,
+  readIfPresent,
+  removeFile,
+  writeFileAtomic,
+} from "../../base/disk/files.ts";
 import { SystemError } from "../../base/errors.ts";
 import { storeDirectory } from "../../manager/store/open-store.ts";
 
@@ -90,7 +94,7 @@ export class SavedStateFile {
   }
 
   remove(): void {
-    rmSync(this.#path, { force: true });
+    removeFile(this.#path);
   }
 }
 

@@ -2,9 +2,10 @@
  * The cluster's store on a manager. A cluster's only manager uses SQLite, and several managers use etcd. The store
  * moves from one to the other while the cluster works.
  */
-import { rmSync } from "node:fs";
+
 import { type Clock, within } from "../../base/clock.ts";
 import { defined } from "../../base/data/defined.ts";
+import { removeFile } from "../../base/disk/files.ts";
 import { messageOf, UnavailableError } from "../../base/errors.ts";
 import { stopAll } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
@@ -166,7 +167,7 @@ export class ManagerStore {
   /** Removes etcd's data if the daemon ended during a move to SQLite. */
   removeEtcd(): void {
     const directory = etcdDirectory(storeDirectory(this.#init.dataDir));
-    rmSync(directory, { recursive: true, force: true });
+    removeFile(directory);
   }
 
   /** The leader of several managers. Undefined while there is none, and on the only manager. */

@@ -2,10 +2,10 @@
  * With autolock, removes from a manager's files what was stored without encryption. Databases keep earlier values in
  * their logs and free pages. Each manager cleans its own files, when autolock is turned on and at each start.
  */
-import { readdirSync, rmSync } from "node:fs";
+import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
-import { readIfPresent, writeFileAtomic } from "../../base/disk/files.ts";
+import { readIfPresent, removeFile, writeFileAtomic } from "../../base/disk/files.ts";
 import { Reconciler, type Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { ReplicatedStore } from "../../manager/etcd/replicated-store.ts";
@@ -80,7 +80,7 @@ export class StoreCleaner implements Startable {
     for (const name of readdirSync(directory).filter((each) => LEFT_OVER.test(each))) {
       const path = join(directory, name);
       if (!(await hasPlainValues(path))) continue;
-      rmSync(path, { recursive: true, force: true });
+      removeFile(path);
       log.warn("autolock removed an earlier store that was not encrypted", { path });
     }
   }

@@ -2,8 +2,10 @@
  * `weft repair` on one of several managers. Its etcd data is moved aside. At its next start, a manager without that data
  * joins the others again and gets their state.
  */
-import { copyFileSync, existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
+
+import { copyFileSync, existsSync, mkdirSync } from "node:fs";
 import { basename, join } from "node:path";
+import { moveFile, removeFile, syncWritten } from "../../base/disk/files.ts";
 import { ConflictError } from "../../base/errors.ts";
 import {
   etcdDirectory,
@@ -63,13 +65,14 @@ function moveAside(dataDir: string, paths: readonly string[]): string {
   for (const name of COMPANIONS.filter((each) => existsSync(join(storeDir, each)))) {
     copyFileSync(join(storeDir, name), join(aside, name));
   }
-  for (const path of existing) renameSync(path, join(aside, basename(path)));
+  syncWritten(aside);
+  for (const path of existing) moveFile(path, join(aside, basename(path)));
   return aside;
 }
 
 /** Removes the old data, which has secrets. Called when the node has the others' state, or needs none. */
 export function removeReplaced(dataDir: string): void {
-  rmSync(join(dataDir, REPLACED_STORE), { recursive: true, force: true });
+  removeFile(join(dataDir, REPLACED_STORE));
 }
 
 /** The number of other managers that answer. */

@@ -1,7 +1,9 @@
 /** Takes every trace of Weft off a host whose daemon does not run. */
+
 import { existsSync, globSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { systemClock } from "../../base/clock.ts";
+import { removeFile } from "../../base/disk/files.ts";
 import { DAEMON_LOCK, lockNetworkNamespace } from "../../base/disk/lock.ts";
 import { removeMemoryDirectory } from "../../base/disk/memory-directory.ts";
 import { messageOf, UnavailableError } from "../../base/errors.ts";
@@ -81,8 +83,7 @@ export async function resetHost(options: ResetOptions): Promise<readonly string[
     await removeMemoryDirectory(SECRETS_DIRECTORY);
     await removeMemoryDirectory(LEGO_DIRECTORY);
     await removeRunFiles(options.apiSockets);
-    for (const entry of options.keepsData ? [] : STATE)
-      rmSync(join(options.dataDir, entry), { recursive: true, force: true });
+    for (const entry of options.keepsData ? [] : STATE) removeFile(join(options.dataDir, entry));
   });
   lock.release();
   return failures;

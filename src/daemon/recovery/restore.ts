@@ -1,8 +1,8 @@
 /** `weft restore`: makes this host the only manager of the cluster in a backup. */
-import { existsSync, renameSync, rmSync } from "node:fs";
+import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
-import { makePrivateDirectory, syncEntries } from "../../base/disk/files.ts";
+import { makePrivateDirectory, moveFile, removeFile, syncWritten } from "../../base/disk/files.ts";
 import { lockFile } from "../../base/disk/lock.ts";
 import { refuseUnreadable } from "../../base/disk/user-files.ts";
 import { ConflictError } from "../../base/errors.ts";
@@ -42,15 +42,15 @@ export async function restoreBackup(init: RestoreInit): Promise<CheckedBackup> {
     rmSync(join(unpacked, MANIFEST), { force: true });
     const { state, isLocked } = backup;
     await continueFromBackup({ ...init, dataDir: unpacked }, { nodeID: state.nodeID, isLocked });
+    syncWritten(unpacked);
     for (const name of CONTENT) {
       // A node that has left keeps a directory for certificates.
-      rmSync(join(dataDir, name), { recursive: true, force: true });
-      renameSync(join(unpacked, name), join(dataDir, name));
+      removeFile(join(dataDir, name));
+      moveFile(join(unpacked, name), join(dataDir, name));
     }
-    await syncEntries(dataDir);
     return backup;
   } finally {
-    rmSync(unpacked, { recursive: true, force: true });
+    removeFile(unpacked);
     lock.release();
   }
 }

@@ -3,12 +3,14 @@
  * directory, and reaches its peers through sockets of the relay. It is killed when the daemon ends, and restarted when
  * it exits by itself.
  */
+
 import { type ChildProcess, spawn } from "node:child_process";
-import { chmodSync, mkdirSync, rmSync } from "node:fs";
+import { chmodSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { type Clock, delay, type Timer } from "../../base/clock.ts";
 import { present } from "../../base/data/defined.ts";
+import { makePrivateDirectory } from "../../base/disk/files.ts";
 import { messageOf, SystemError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import { killChild } from "../../base/process/kill-child.ts";
@@ -127,7 +129,7 @@ export class EtcdMember {
     this.#startedAt = this.#init.clock.monotonic();
     const { dataDir, runDir } = this.#init;
     for (const directory of [dataDir, runDir]) {
-      mkdirSync(directory, { recursive: true, mode: 0o700 });
+      makePrivateDirectory(directory);
       chmodSync(directory, 0o700);
     }
     this.#run();

@@ -3,9 +3,10 @@
  *
  *     start ──▶ most managers are reachable ──▶ onOpen ──▶ onLeading ⇄ onFollowing
  */
-import { rmSync } from "node:fs";
+
 import type { TLSSocket } from "node:tls";
 import { type Clock, delay, within } from "../../base/clock.ts";
+import { removeFile } from "../../base/disk/files.ts";
 import { SystemError, UnavailableError } from "../../base/errors.ts";
 import { type Startable, stopAll } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
@@ -217,7 +218,7 @@ export class ReplicatedStore implements Startable {
   /** Moves the store of the only manager into etcd. That manager stays the leader. */
   async adopt(store: DriverStore): Promise<void> {
     // An interrupted move may have left data.
-    rmSync(this.#dataDir, { recursive: true, force: true });
+    removeFile(this.#dataDir);
     this.#startMember({ kind: "new" });
     const starting = this.#member.ready(this.#stopped.signal);
     if (!(await within(this.#components.clock, START_MS_MAX, starting))) {
@@ -244,7 +245,7 @@ export class ReplicatedStore implements Startable {
     this.#stopped.abort();
     this.#unsubscribe();
     await stopAll([() => this.#disk.stop(), () => this.#relay.stop(), () => this.#member.stop()]);
-    rmSync(this.#dataDir, { recursive: true, force: true });
+    removeFile(this.#dataDir);
     return isLeading;
   }
 
@@ -456,7 +457,7 @@ export class ReplicatedStore implements Startable {
     const level = this.isDemoted ? "info" : "warn";
     this.#components.log[level]("the other managers have removed this one's etcd member");
     this.#member.giveUp();
-    rmSync(this.#dataDir, { recursive: true, force: true });
+    removeFile(this.#dataDir);
     this.#init.onStale();
   }
 

@@ -3,11 +3,16 @@
  * move from SQLite, and removing it completes the move back. It also has the managers' addresses and the store's
  * lineage, which a manager needs before it can read its store.
  */
-import { existsSync, mkdirSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import * as v from "valibot";
 import { type FileFormat, formatFields, readFormatted } from "../../base/disk/file-format.ts";
-import { readIfPresent, removeFile, writeFileAtomic } from "../../base/disk/files.ts";
+import {
+  makePrivateDirectory,
+  readIfPresent,
+  removeFile,
+  writeFileAtomic,
+} from "../../base/disk/files.ts";
 import { SystemError } from "../../base/errors.ts";
 import type { Node } from "../../shared/cluster/objects.ts";
 import type { Lineage } from "../store/queries/lineage.ts";
@@ -57,7 +62,7 @@ export class StoreBackendFile {
   }
 
   write(managers: ManagerAddresses, lineage?: Lineage): void {
-    mkdirSync(dirname(this.#path), { recursive: true, mode: 0o700 });
+    makePrivateDirectory(dirname(this.#path));
     const content = { ...formatFields(FORMAT), engine: "etcd", managers, lineage };
     writeFileAtomic(this.#path, `${JSON.stringify(content, undefined, 2)}\n`);
   }

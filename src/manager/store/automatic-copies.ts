@@ -127,6 +127,7 @@ export class AutomaticCopies implements Startable {
       for (const copy of copies) {
         if (isLockedWith(copy, unlockKey) && !(await hasPlainValues(copy))) continue;
         await rm(copy, { recursive: true, force: true });
+        await syncEntries(copiesDirectory(this.#directory));
       }
       if (copiesIn(this.#directory).length < copies.length) await this.#copyIfDue();
     });

@@ -1,7 +1,8 @@
 /** Repairs a damaged store: keeps its intact objects, and takes the others from the newest automatic copy. */
+
 import { existsSync, linkSync, mkdirSync, renameSync, rmSync } from "node:fs";
 import { basename, join } from "node:path";
-import { syncEntries } from "../../base/disk/files.ts";
+import { moveFile, removeFile, syncWritten } from "../../base/disk/files.ts";
 import { SystemError } from "../../base/errors.ts";
 import { copiesIn } from "./automatic-copies.ts";
 import type { StoredObject } from "./driver.ts";
@@ -122,9 +123,9 @@ async function replaceStore(
   for (const log of [`${path}-wal`, `${path}-journal`]) {
     if (existsSync(log)) renameSync(log, join(aside, basename(log)));
   }
-  renameSync(storeFile(repaired), path);
-  await syncEntries(directory);
-  rmSync(repaired, { recursive: true });
+  syncWritten(aside);
+  moveFile(storeFile(repaired), path);
+  removeFile(repaired);
   return aside;
 }
 

@@ -2,9 +2,10 @@
  * Empties the SQLite store of a cluster that has moved to etcd. No version of Weft accepts the remaining file as a
  * cluster.
  */
-import { rmSync } from "node:fs";
+
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
+import { removeFile, syncWritten } from "../../base/disk/files.ts";
 
 /** No version reads this format. Earlier ones report that they need the version that wrote it. */
 const RETIRED_SCHEMA = 1_000;
@@ -12,7 +13,7 @@ const RETIRED_SCHEMA = 1_000;
 /** Makes room for a store that returns to SQLite. Returns the path of the removed file. */
 export function removeSqlite(directory: string): string {
   const path = join(directory, "cluster.sqlite");
-  for (const suffix of ["", "-wal", "-shm"]) rmSync(`${path}${suffix}`, { force: true });
+  for (const suffix of ["", "-wal", "-shm"]) removeFile(`${path}${suffix}`);
   return path;
 }
 
@@ -28,4 +29,5 @@ export function retireSqlite(directory: string): void {
     INSERT INTO meta VALUES ('schema', ${RETIRED_SCHEMA}), ('revision', 0), ('compacted', 0);
   `);
   database.close();
+  syncWritten(path);
 }

@@ -3,7 +3,7 @@ import { chmodSync, closeSync, openSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { NewerFormatError } from "../../base/disk/file-format.ts";
-import { makePrivateDirectory } from "../../base/disk/files.ts";
+import { makePrivateDirectory, syncWritten } from "../../base/disk/files.ts";
 import { ConflictError } from "../../base/errors.ts";
 import { isBusy, isDamage, openError } from "./sqlite-errors.ts";
 
@@ -117,6 +117,7 @@ export function markEncrypted(database: DatabaseSync, isEncrypted: boolean): voi
 function copyInto(database: DatabaseSync, path: string): void {
   makePrivate(path);
   if (statSync(path).size === 0) database.prepare("VACUUM INTO ?").run(path);
+  syncWritten(path);
 }
 
 /** Gives unused space back to the file system. Weft 0.1.0 kept a log of changes in the file. */

@@ -2,12 +2,16 @@
  * The keys that encrypt a manager's store and its node's private key: `store/keys.json`. With autolock, the file itself is
  * encrypted with the cluster's unlock key, which is on no disk. A store without the file is not encrypted.
  */
-import { rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import * as v from "valibot";
 import { isSealed, SealedTextError, SealingKey, sealedWith } from "../../base/data/sealing-key.ts";
 import { type FileFormat, formatFields, readFormatted } from "../../base/disk/file-format.ts";
-import { makePrivateDirectory, readIfPresent, writeFileAtomic } from "../../base/disk/files.ts";
+import {
+  makePrivateDirectory,
+  readIfPresent,
+  removeFile,
+  writeFileAtomic,
+} from "../../base/disk/files.ts";
 import {
   ConflictError,
   InvalidParameterError,
@@ -126,7 +130,7 @@ export class StoreKeys implements ValueCodec {
     if (!isNewer) return;
     const own = shared.unlockKey === present.unlockKey ? this.#stored : this.#nextNodeKeys();
     const next = { ...own, ...shared };
-    if (shared.unlockKey === "" && shared.keys.length === 0) rmSync(this.#path, { force: true });
+    if (shared.unlockKey === "" && shared.keys.length === 0) removeFile(this.#path);
     else writeKeyFile(this.#path, next);
     this.#stored = next;
     this.#learn(shared);

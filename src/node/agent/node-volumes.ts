@@ -3,11 +3,11 @@
  * ended. Managers take a volume back only when the node's description does not list it any more. So the node lists it
  * and writes it to a file before its plugin gets the first call.
  */
-import { mkdir, readFile, rm } from "node:fs/promises";
+import { mkdir, readFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import { type FileFormat, formatFields, readFormatted } from "../../base/disk/file-format.ts";
-import { replaceFile } from "../../base/disk/files.ts";
+import { removeFile, replaceFile } from "../../base/disk/files.ts";
 import { isTemporary, messageOf, SystemError, UnavailableError } from "../../base/errors.ts";
 import { Reconciler } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
@@ -203,7 +203,7 @@ export class NodeVolumes {
   #write(): Promise<void> {
     return this.#writes.run(async () => {
       const volumes = [...this.#mounted.values()];
-      if (volumes.length === 0) return rm(this.#path, { force: true });
+      if (volumes.length === 0) return removeFile(this.#path);
       return replaceFile(this.#path, JSON.stringify({ ...formatFields(FORMAT), volumes }));
     });
   }

@@ -1,9 +1,9 @@
 /** `docker swarm join` on the node: gets the certificates by token and address, and stores them. */
 import { createPrivateKey } from "node:crypto";
-import { mkdirSync, readFileSync, rmSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Clock, delay } from "../../base/clock.ts";
-import { writeFileAtomic } from "../../base/disk/files.ts";
+import { makePrivateDirectory, removeFile, writeFileAtomic } from "../../base/disk/files.ts";
 import {
   InvalidParameterError,
   isTemporary,
@@ -63,7 +63,7 @@ export async function joinCluster(init: JoinInit): Promise<NodeCertificates> {
   const unanswered: unknown[] = [];
   try {
     const certificates = await untilAnswered(init, asked, unanswered);
-    rmSync(join(directory, JOIN_KEY_FILE), { force: true });
+    removeFile(join(directory, JOIN_KEY_FILE));
     return certificates;
   } catch (error) {
     if (unanswered.length > 0) keepJoinKey(directory, asked.key);
@@ -76,7 +76,7 @@ const JOIN_KEY_FILE = "join.key";
 
 /** Keeps the key for the next join, so that managers see the same member. */
 export function keepJoinKey(directory: string, key: string): void {
-  mkdirSync(directory, { recursive: true, mode: 0o700 });
+  makePrivateDirectory(directory);
   writeFileAtomic(join(directory, JOIN_KEY_FILE), key, 0o600);
 }
 

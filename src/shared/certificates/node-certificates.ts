@@ -3,10 +3,15 @@
  * Only this module writes them.
  */
 import { createPrivateKey, X509Certificate } from "node:crypto";
-import { existsSync, readFileSync, renameSync, rmSync } from "node:fs";
+import { existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { isSealed, type SealingKey, sealedWith } from "../../base/data/sealing-key.ts";
-import { makePrivateDirectory, writeFileAtomic } from "../../base/disk/files.ts";
+import {
+  makePrivateDirectory,
+  moveFile,
+  removeFile,
+  writeFileAtomic,
+} from "../../base/disk/files.ts";
 import { InvalidParameterError, SystemError } from "../../base/errors.ts";
 import type { TLSInfo } from "../cluster/objects.ts";
 import { identityOfCertificate, type NodeIdentity } from "./identity.ts";
@@ -96,7 +101,7 @@ export class NodeCertificates {
   /** Deletes the files after the node has left. */
   static remove(directory: string): void {
     for (const file of [CERTIFICATE_FILE, ROOT_FILE, KEY_FILE, NEXT_KEY_FILE]) {
-      rmSync(join(directory, file), { force: true });
+      removeFile(join(directory, file));
     }
   }
 
@@ -203,7 +208,7 @@ function completeRenewal(directory: string, protection: SealingKey | undefined):
   if (!existsSync(next)) return;
   const certificate = readFileSync(join(directory, CERTIFICATE_FILE), "utf8");
   if (belongsTogether(opened(readFileSync(next, "utf8"), protection), certificate)) {
-    renameSync(next, join(directory, KEY_FILE));
+    moveFile(next, join(directory, KEY_FILE));
   } else {
     rmSync(next);
   }

@@ -1,6 +1,6 @@
 /** `weft backup` */
 
-import { createWriteStream, fstatSync, mkdtempSync, rmSync } from "node:fs";
+import { createWriteStream, fstatSync, fsyncSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileFailure } from "../../../base/disk/files.ts";
@@ -70,9 +70,8 @@ async function print(archive: AsyncIterable<Uint8Array>): Promise<number> {
   // For other commands, a reader that leaves early is a normal end.
   stdout.removeAllListeners("error");
   // `process.stdout` does not notice that a full disk has taken only part of a write.
-  const output: NodeJS.WritableStream = fstatSync(stdout.fd).isFile()
-    ? createWriteStream("", { fd: stdout.fd })
-    : stdout;
+  const isFile = fstatSync(stdout.fd).isFile();
+  const output: NodeJS.WritableStream = isFile ? createWriteStream("", { fd: stdout.fd }) : stdout;
   output.on("error", () => {});
   try {
     // `pipeline` does not wait for the last write to standard output.
@@ -81,6 +80,7 @@ async function print(archive: AsyncIterable<Uint8Array>): Promise<number> {
         output.write(chunk, (error) => (error ? reject(error) : resolve()));
       });
     }
+    if (isFile) fsyncSync(stdout.fd);
   } catch (error) {
     throw error instanceof WeftError ? error : fileFailure("write", "the output", error);
   }

@@ -104,7 +104,7 @@ async function outcomesOf(change: () => unknown) {
 
 test("a loss of power takes only the changes that had no sync", async () => {
   assert.deepEqual(await outcomesOf(() => writeFileAtomic(PATH, "new")), new Set(["new"]));
-  assert.deepEqual(await outcomesOf(() => replaceFile(PATH, "new")), new Set(["new", "old"]));
+  assert.deepEqual(await outcomesOf(() => replaceFile(PATH, "new")), new Set(["new"]));
   assert.deepEqual(await outcomesOf(() => removeFile(PATH)), new Set([undefined]));
   assert.deepEqual(await outcomesOf(() => fs.rmSync(PATH)), new Set(["old", undefined]));
   const torn = new Set(["", "n", "ne", "new", "old"]);
