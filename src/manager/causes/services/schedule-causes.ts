@@ -1,7 +1,7 @@
 /** The runs of a job with a schedule: the last and the next one, and a time that was skipped. */
 
+import { timeText } from "../../../base/time-zones/time-zone.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
-import { timeText } from "../../../shared/cluster/labels/schedule-values.ts";
 import { scheduleOf } from "../../../shared/cluster/services/schedule.ts";
 import { type Cause, cause } from "../cause.ts";
 import type { Subject } from "../subject.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { timeText } from "../labels/schedule-values.ts";
+import { timeText } from "../../../base/time-zones/time-zone.ts";
 import { scheduleOf } from "./schedule.ts";
 
 const MINUTE = 60_000;
@@ -37,3 +37,26 @@ for (const [zone, change] of CHANGES) {
     }
   });
 }
+
+test("a fixed time runs once at a change of the offset, and an interval keeps its length", () => {
+  const minutesAround = (change: string, expression: string) => {
+    const labels = { "weft.schedule": expression, "weft.schedule.zone": "Europe/Berlin" };
+    const [{ nextAfter }, changeMs] = [scheduleOf(labels), Date.parse(change)];
+    const minutes = [];
+    for (let ms = nextAfter(changeMs - HOUR); ms < changeMs + HOUR; ms = nextAfter(ms))
+      minutes.push((ms - changeMs) / MINUTE);
+    return minutes;
+  };
+  const [spring, autumn] = ["2027-03-28T01:00Z", "2027-10-31T01:00Z"];
+  assert.deepEqual(minutesAround(spring, "30 2 * * *"), [0]);
+  assert.deepEqual(minutesAround(autumn, "30 2 * * *"), [-30]);
+  for (const change of [spring, autumn])
+    assert.deepEqual(minutesAround(change, "*/20 * * * *"), [-40, -20, 0, 20, 40]);
+});
+
+test("Vancouver keeps its summer time, whatever Node.js knows", () => {
+  const labels = { "weft.schedule": "0 3 * * *", "weft.schedule.zone": "America/Vancouver" };
+  const nextMs = scheduleOf(labels).nextAfter(Date.parse("2027-01-15T00:00Z"));
+  assert.equal(timeText(nextMs, "UTC"), "2027-01-15 10:00");
+  assert.equal(timeText(nextMs, "America/Vancouver"), "2027-01-15 03:00");
+});

@@ -1,8 +1,10 @@
-/** The times at which a job with `weft.schedule` runs. Pure. */
+/** The times at which a job with `weft.schedule` runs. */
+
 import { onceForEach } from "../../../base/data/memo.ts";
+import { timeZoneOf } from "../../../base/time-zones/time-zone.ts";
 import { LABELS, type Setting } from "../labels/label-table.ts";
-import { timesOf } from "../labels/schedule-values.ts";
 import type { Labels, ServiceSpec } from "../objects.ts";
+import { nextTimeOf } from "./schedule-times.ts";
 
 export interface Schedule {
   readonly zone: string;
@@ -24,7 +26,10 @@ export const scheduleOf = onceForEach((labels: Labels): Schedule => {
     zone,
     overlap: LABELS.scheduleOverlap.of(labels),
     deadlineMs: LABELS.scheduleDeadline.of(labels),
-    nextAfter:
-      expression === undefined ? () => Number.POSITIVE_INFINITY : timesOf(expression, zone),
+    // The zone is read each time, so that an update of the host's zone files needs no restart.
+    nextAfter: (timeMs) =>
+      expression === undefined
+        ? Number.POSITIVE_INFINITY
+        : nextTimeOf(expression, timeZoneOf(zone), timeMs),
   };
 });
