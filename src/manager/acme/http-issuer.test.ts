@@ -1,9 +1,12 @@
 /** The answers of an issuer that pebble does not give. test/netns/slow/acme-issuer.test.ts has whole orders. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { mkdtempDisposableSync, writeFileSync } from "node:fs";
 import { createServer as createPlainServer, type ServerResponse } from "node:http";
 import { createServer } from "node:https";
 import { type AddressInfo, connect } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { pipeline } from "node:stream";
 import { after, test } from "node:test";
 import { newKey } from "./account.ts";
@@ -97,6 +100,14 @@ test("the signal ends a request that gets no answer", async () => {
 
 test("an issuer with an unknown root is not trusted", async () => {
   await assert.rejects((await openIssuer(account)).register(signal), /--ca names its root/);
+});
+
+test("a root that the host trusts needs no --ca, and no restart", async (t) => {
+  using directory = mkdtempDisposableSync(join(tmpdir(), "weft-roots-"));
+  const SSL_CERT_FILE = join(directory.path, "roots.pem");
+  writeFileSync(SSL_CERT_FILE, `# A comment, as in RHEL's file\n${authority.root}`);
+  t.mock.property(process, "env", { ...process.env, SSL_CERT_FILE });
+  await assert.doesNotReject((await openIssuer(account)).register(signal));
 });
 
 test("HTTPS_PROXY gets a tunnel, and never a request in plain text", async (t) => {

@@ -1,9 +1,12 @@
 /** A real issuer, through the library acme-client. */
+
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { Agent } from "node:https";
+import { createSecureContext } from "node:tls";
 import acme from "acme-client";
 import * as v from "valibot";
 import { defined, present } from "../../base/data/defined.ts";
+import { hostRoots } from "../../base/net/host-roots.ts";
 import { loadX509 } from "../../shared/certificates/load-x509.ts";
 import { certificatesIn } from "../../shared/certificates/pem.ts";
 import type { DNSChallenge } from "../store/queries/order-conditions.ts";
@@ -58,7 +61,7 @@ export class HttpIssuer implements Issuer {
   constructor(account: IssuerAccount) {
     const { directory, roots, key, bindingID: kid = "", bindingKey: hmacKey = "" } = account;
     this.#account = account;
-    this.#agent = new Agent(defined({ ca: roots }));
+    this.#agent = new Agent({ secureContext: createSecureContext({ ca: roots ?? hostRoots() }) });
     this.#client = new acme.Client({
       directoryUrl: directory,
       accountKey: key,

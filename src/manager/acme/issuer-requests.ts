@@ -45,8 +45,10 @@ export async function exchanging<T>(exchange: Exchange, calls: () => Promise<T>)
       throw new IssuerError("unreachable", `no answer within ${REQUEST_MS_MAX / 1_000} s`);
     const text = plainLine(messageOf(error) || code, DETAIL_LENGTH_MAX);
     if (isAxiosError === undefined) throw new IssuerError("refused", text);
-    const isUntrusted = UNTRUSTED.test(code);
-    throw new IssuerError("unreachable", isUntrusted ? `${text} (--ca names its root)` : text);
+    if (!UNTRUSTED.test(code)) throw new IssuerError("unreachable", text);
+    // Node.js appends advice about a flag of its own.
+    const [cause] = text.split(";");
+    throw new IssuerError("unreachable", `${cause} (--ca names its root)`);
   }
 }
 

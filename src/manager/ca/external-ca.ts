@@ -2,9 +2,10 @@
  * An external certificate authority with the protocol of cfssl, which signs the nodes' certificates in place of the
  * managers. It has the key of the cluster's root, and the managers do not need it.
  */
+
 import { X509Certificate } from "node:crypto";
-import { rootCertificates } from "node:tls";
 import { InvalidParameterError, messageOf, UnavailableError } from "../../base/errors.ts";
+import { hostRoots } from "../../base/net/host-roots.ts";
 import { request as httpRequest } from "../../base/net/node-http.ts";
 import {
   CA_SERVER_NAME,
@@ -139,7 +140,7 @@ export class ExternalCA {
         method: "POST",
         headers: { "Content-Type": "application/json", "Content-Length": Buffer.byteLength(body) },
         signal: AbortSignal.timeout(ANSWER_MS_MAX),
-        ...(isTls ? { ca: [...rootCertificates, this.certificate] } : {}),
+        ...(isTls ? { ca: [...hostRoots(), this.certificate] } : {}),
       },
       (answer) => {
         let text = "";

@@ -26,6 +26,11 @@ interface Hello {
   readonly cert?: string | undefined;
 }
 
+/** A simulated host trusts no public root. */
+export function getCACertificates(): string[] {
+  return [];
+}
+
 export function createSecureContext(context: SecureContext): SecureContext {
   return context;
 }
