@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
-import { cpSync, mkdtempDisposableSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, mkdtempDisposableSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -44,4 +44,24 @@ test("the build runs on a manager only if the environment names its context", ()
   const fakes = { docker: DOCKER, ssh: "true" };
   assert.match(failureWith(fakes), /build at desktop/);
   assert.match(failureWith(fakes, { DOCKER_CONTEXT: "weft" }), /build at weft/);
+});
+
+test("a build in a container gets the file that WEFT_ETCD names", () => {
+  using work = mkdtempDisposableSync(join(tmpdir(), "weft-tools-"));
+  const docker = '#!/bin/sh\necho "$*" >>calls\n[ "$1" != create ] || echo box\n';
+  writeFileSync(join(work.path, "docker"), docker, { mode: 0o755 });
+  writeFileSync(join(work.path, "my etcd"), "");
+  const script = join(import.meta.dirname, "../packaging/container/run.sh");
+  const buildWith = (WEFT_ETCD: string) =>
+    spawnSync(script, ["image", "out", "build.sh", "arm64"], {
+      cwd: work.path,
+      env: { PATH: `${work.path}:/usr/bin:/bin`, WEFT_ETCD },
+      encoding: "utf8",
+    });
+  assert.equal(buildWith("absent").stderr, "WEFT_ETCD names absent, which is no file\n");
+  assert.equal(buildWith("my etcd").status, 0);
+  assert.match(
+    readFileSync(join(work.path, "calls"), "utf8"),
+    /^create .* WEFT_ETCD=(\S+) .*\ncp --follow-link \.\/my etcd box:\1\nstart /m,
+  );
 });
