@@ -151,6 +151,12 @@ const PROBLEMS: readonly (readonly [string, HostFacts, "warn" | "fail", RegExp])
     /Docker 19\.03\.15 is older than 20\.10/,
   ],
   [
+    "an Engine that can crash with a plugin",
+    { ...fresh, engine: { version: "29.0.2+dfsg1", swarm: "inactive" } },
+    "warn",
+    /can crash with a network plugin/,
+  ],
+  [
     "a clock that is not synchronized",
     { ...fresh, isClockKept: false },
     "warn",
@@ -374,7 +380,7 @@ describe("weft doctor", () => {
 
   for (const [name, facts] of [
     ["a member that is well", well],
-    ["a host whose Engine is new", { ...fresh, engine: { version: "29.0.1", swarm: "inactive" } }],
+    ["a host whose Engine is new", { ...fresh, engine: { version: "29.0.3", swarm: "inactive" } }],
     [
       "a host whose Engine is oddly numbered",
       { ...fresh, engine: { version: "dev", swarm: "inactive" } },

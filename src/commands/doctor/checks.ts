@@ -125,11 +125,18 @@ function engine({ engine: found, socket: { path } }: HostFacts): Finding[] {
       ),
     ];
   }
+  if (CRASHING_ENGINES.test(found.version)) {
+    const problem = `Docker ${found.version} can crash with a network plugin such as Weft's`;
+    return [warn("Engine", problem, "install Docker Engine 29.0.3 or newer")];
+  }
   return [ok("Engine", `Docker ${found.version}, not in swarm mode`)];
 }
 
 const LEAVE_EMPTY_SWARM =
   "that swarm has no other node, and no service, secret or config. Run 'weft docker-socket engine' and 'docker swarm leave --force' to end it";
+
+/** 29.0.0 to 29.0.2, also with a suffix such as "+dfsg1" (moby/moby#51558). */
+const CRASHING_ENGINES = /^29\.0\.[0-2](?!\d)/;
 
 const ENGINE_MIN = [20, 10] as const;
 
