@@ -35,6 +35,30 @@ export function closest(word: string, choices: readonly string[]): string | unde
 }
 
 /**
+ * As `closest`, for names of several parts such as `http.host`. A choice also fits if it has a part of the
+ * name. Its last part counts more than the others.
+ */
+export function nearestName(name: string, choices: readonly string[]): string | undefined {
+  const parts = name.split(/[^\p{L}\p{N}]+/u).map(lettersOf);
+  const isTyped = (word: string) =>
+    parts.some(
+      (part) =>
+        part.startsWith(word) ||
+        part.endsWith(word) ||
+        isWithinTypos(word.length < 5 ? 0 : 1, part, word),
+    );
+  const ranked = choices.map((choice) => {
+    const words = choice.split(/[.-]/);
+    const shared = words.filter(isTyped).length + (isTyped(words.at(-1) ?? "") ? 0.5 : 0);
+    return { choice, shared, typos: editDistance(lettersOf(name), lettersOf(choice)).steps };
+  });
+  const [best] = ranked
+    .filter(({ shared }) => shared > 0)
+    .toSorted((a, b) => b.shared - a.shared || a.typos - b.typos);
+  return closest(name, choices) ?? best?.choice;
+}
+
+/**
  * As `closest`, for a word that does something. Another first letter or a second typo often gives another meaning: `lock`
  * and `unlock`, `restart` and `restore`.
  */

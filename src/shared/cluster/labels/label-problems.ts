@@ -2,13 +2,13 @@
 
 import { onceForEach } from "../../../base/data/memo.ts";
 import { InvalidParameterError } from "../../../base/errors.ts";
-import { suggestion } from "../../../base/text/typos.ts";
+import { nearestName } from "../../../base/text/typos.ts";
 import type { Labels, ServiceSpec } from "../objects.ts";
 import { routeProblemsOf } from "../routes/http-labels.ts";
 import { plainOf } from "./label.ts";
 import { CONTAINER_RULES, type Container, type Rules, SERVICE_RULES } from "./label-rules.ts";
-import { CONTAINER_PREFIX, keySyntaxOf, LABELS, labelAt, labelsOn, PREFIX } from "./label-table.ts";
-import { meantContainerLabel, meantLabel } from "./misspelled-keys.ts";
+import { CONTAINER_PREFIX, LABELS, labelAt, labelsOn, PREFIX } from "./label-table.ts";
+import { KEY_LENGTH_MAX, meantContainerLabel, meantLabel } from "./misspelled-keys.ts";
 
 /** The service's own labels come first, then its containers'. */
 export const serviceLabelProblems = onceForEach((spec: ServiceSpec): readonly string[] => [
@@ -70,8 +70,7 @@ function serviceProblem(spec: ServiceSpec, key: string): string | undefined {
   if (meant !== key) return `label ${shown(key)} has no effect: write ${meant}`;
   const misplaced = misplacedContainerLabel("services", key);
   if (misplaced !== undefined || !key.startsWith(PREFIX)) return misplaced;
-  const names = labelsOn("service").map(keySyntaxOf);
-  return `unknown label ${key}: the labels that begin with ${PREFIX} are ${names.join(", ")}`;
+  return `unknown label ${key}. ${labelAdvice(key, "service", PREFIX)}`;
 }
 
 function containerProblem(container: Container, key: string): string | undefined {
@@ -83,9 +82,14 @@ function containerProblem(container: Container, key: string): string | undefined
   if (meant !== undefined)
     return `container label ${JSON.stringify(key)} has no effect: write ${meant}`;
   if (!key.startsWith(CONTAINER_PREFIX)) return undefined;
-  const options = labelsOn("container").map(({ name }) => name.slice(CONTAINER_PREFIX.length));
-  const near = suggestion(key.slice(CONTAINER_PREFIX.length), options);
-  return `unknown container label ${key}: ${CONTAINER_PREFIX} is followed by one of ${options.join(", ")}${near}`;
+  return `unknown container label ${key}. ${labelAdvice(key, "container", CONTAINER_PREFIX)}`;
+}
+
+function labelAdvice(key: string, place: "service" | "container", prefix: string): string {
+  const names = labelsOn(place).map(({ name }) => name.slice(prefix.length));
+  const nearest = nearestName(key.slice(prefix.length, KEY_LENGTH_MAX), names);
+  const question = nearest === undefined ? "" : `Did you mean ${prefix}${nearest}? `;
+  return `${question}All labels are in reference/labels.md`;
 }
 
 /** A label in its right place has a wrong value, or does not fit the rest of its object. */

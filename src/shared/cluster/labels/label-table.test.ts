@@ -111,7 +111,10 @@ describe("a wrong label", () => {
     ["weft.failover.after", "30", /"30" is not a duration: expected .* or never/],
     ["weft.failover.after", "Never", /Did you mean 'never'/],
     ["weft.volumes", "true", /"true" is none of stay, leave$/],
-    ["weft.tier", "1", /unknown label weft\.tier: .* are weft\.drain\.timeout.*allow\[\.PORT\]/],
+    ["weft.tier", "1", /^unknown label weft\.tier\. All labels are in \S+$/],
+    ["weft.host", "a.example", /^unknown label weft\.host\. Did you mean weft\.http\.host\? /],
+    ["weft.hostname", "a.example", /mean weft\.http\.host\? /],
+    ["weft.autoscale.max", "3", /mean weft\.scale\.max\? /],
     ["weft.hold.80", "true", /write weft\.hold$/],
   ] as const) {
     it(`is refused: ${key}=${value}`, () => {

@@ -5,7 +5,7 @@ import { CONTAINER_PREFIX, LABELS, labelsOn, routeLabelAt } from "./label-table.
 
 const BRAND = "weft";
 /** Longer keys are not compared. */
-const KEY_LENGTH_MAX = 100;
+export const KEY_LENGTH_MAX = 100;
 /** A shorter name is one typo away from users' own words: `weft.hold` from `weft-old`. */
 const DISTINCT_LENGTH = 11;
 /** The same for the last part of a container's label: `pid` and `id`. */

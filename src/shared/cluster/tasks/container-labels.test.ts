@@ -108,7 +108,7 @@ describe("a container label", () => {
     ["ipc", "service:db", /other nodes/],
     ["pid", "private", /none of host, container:NAME/],
     ["pid", "container:", /none of/],
-    ["gpu", "all", /^unknown container label .* Did you mean 'gpus'/],
+    ["gpu", "all", /^unknown container label .* mean weft\.container\.gpus\?/],
     ["shm_size", "1g", /write weft\.container\.shm-size$/],
     ["device", "/dev/a", /write weft\.container\.devices$/],
   ];
