@@ -2,6 +2,7 @@
 import { messageOf, NotFoundError, UnavailableError } from "../../../base/errors.ts";
 import { shortList } from "../../../base/text/short-list.ts";
 import type { WhyAnswer, WhyService } from "../../../daemon/api/weft/reports/why-answer.ts";
+import { askWithOutput } from "./late-output.ts";
 import { EXIT } from "./why-text.ts";
 
 const PAUSE_MS = 1_000;
@@ -38,7 +39,7 @@ interface Verdict {
 export async function awaitVerdict({ ask, limitMs, clock, report, watch }: Wait): Promise<Result> {
   const endMs = clock.monotonic() + limitMs;
   const judge = new DeployJudge();
-  let answer = await ask();
+  let answer = await askWithOutput(ask, clock);
   if (answer.Services.some(({ Deploy }) => Deploy === undefined))
     throw new UnavailableError(
       "--wait needs a daemon of version 0.5.0 or later: upgrade this manager",
@@ -50,7 +51,7 @@ export async function awaitVerdict({ ask, limitMs, clock, report, watch }: Wait)
     await clock.sleep(PAUSE_MS);
     const before = verdict.text;
     try {
-      answer = await ask();
+      answer = await askWithOutput(ask, clock);
       verdict = judge.verdictOn(answer);
     } catch (error) {
       if (error instanceof NotFoundError) throw error;
