@@ -37,7 +37,7 @@ const JOURNAL_LEVELS: Readonly<Record<LogLevel, string>> = {
   error: "<3>",
 };
 
-/** A repeated error is logged at most this often. Its next line counts the repeats that were left out. */
+/** Except in a debug log, a repeated error is logged at most this often. Its next line counts the repeats that were left out. */
 const REPEAT_MS = 60_000;
 /** With more different errors, the oldest is forgotten, and its next repeat is logged. */
 const REPEATS_MAX = 256;
@@ -69,7 +69,7 @@ function loggerOf(init: LoggerInit, repeats: Repeats): Logger {
       const rest = formatFields(fields);
       // A programming error is the same one for each task or request that meets it.
       const key = `${head}${programmingErrorIn(error) ? at : rest}`;
-      const leftOut = error && level !== "debug" ? admit(repeats, key, monotonic()) : 0;
+      const leftOut = error && init.level !== "debug" ? admit(repeats, key, monotonic()) : 0;
       if (leftOut === undefined) return;
       const added = formatFields(defined({ repeats: leftOut || undefined, at }));
       const mark = isJournal ? JOURNAL_LEVELS[level] : "";

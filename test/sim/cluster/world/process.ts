@@ -61,7 +61,7 @@ export class SimProcess {
     this.#startedAt = host.world.now;
     // The history has its own time.
     const write = (line: string) => this.note(line.slice(line.indexOf(" ") + 1, -1));
-    this.log = createLogger({ level: "debug", write, monotonic: () => this.clock.monotonic() });
+    this.log = createLogger({ level: "debug", write });
   }
 
   get isAlive(): boolean {
