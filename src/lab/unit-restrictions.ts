@@ -16,7 +16,7 @@ const { EAFNOSUPPORT, ENOSYS, EPERM } = constants.errno;
 /** The lab starts and stops programs itself. */
 const LIFE = /^(Type|NotifyAccess|RemainAfterExit|KillMode|Sockets|Restart\w*|Timeout\w+|Exec\w+)$/;
 /** These need systemd or more privileges than a lab may have. Only `make release-check` runs Weft with them. */
-const NOT_APPLIED = ["DevicePolicy", "KeyringMode", "LimitNOFILE", "OOMScoreAdjust"];
+const NOT_APPLIED = ["CPUWeight", "DevicePolicy", "KeyringMode", "LimitNOFILE", "OOMScoreAdjust"];
 
 /** From linux/socket.h. */
 const FAMILIES = { AF_UNIX: 1, AF_INET: 2, AF_INET6: 10, AF_NETLINK: 16, AF_PACKET: 17 };
