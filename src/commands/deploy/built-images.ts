@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { type Json, recordOf, stringOf } from "../../base/data/decode.ts";
 import { SystemError } from "../../base/errors.ts";
 import { runProgram } from "../../base/process/program.ts";
-import { isSameImage } from "../../shared/docker/image-names.ts";
+import { isSameImage } from "../../shared/cluster/image-names.ts";
 import {
   type ComposeOptions,
   type ComposeProgram,

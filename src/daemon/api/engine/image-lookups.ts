@@ -1,8 +1,8 @@
 /** The CLI's recent lookups in a registry. */
 import type { Clock } from "../../../base/clock.ts";
+import { isSameImage } from "../../../shared/cluster/image-names.ts";
 import type { PinnedImage } from "../../../shared/cluster/objects.ts";
 import { decodeImage } from "../../../shared/docker/engine-objects.ts";
-import { isSameImage } from "../../../shared/docker/image-names.ts";
 import { identityOf, isFromRegistry } from "../../../shared/protocol/image-identity.ts";
 import { type EngineAnswer, jsonOf } from "./engine-proxy.ts";
 

@@ -11,6 +11,7 @@ import { isEndedByPolicy } from "../../../manager/orchestrator/slots/restart-pol
 import { type Slot, slotsOf } from "../../../manager/orchestrator/slots/slots.ts";
 import { findService } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
+import { isSameImage } from "../../../shared/cluster/image-names.ts";
 import {
   isJob,
   isTaskStateAtLeast,
@@ -26,7 +27,6 @@ import { isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
 import { hasEnded } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { decodeImage } from "../../../shared/docker/engine-objects.ts";
 import { imageByName } from "../../../shared/docker/id-prefixes.ts";
-import { isSameImage } from "../../../shared/docker/image-names.ts";
 import { isFromRegistry } from "../../../shared/protocol/image-identity.ts";
 import { jsonOf } from "../engine/engine-proxy.ts";
 import { type FoundImage, foundIn, type Lookup, lookupWith } from "../engine/image-lookups.ts";

@@ -5,12 +5,6 @@
 
 import type { Clock } from "../../../base/clock.ts";
 import { messageOf, NotFoundError, SystemError, UnavailableError } from "../../../base/errors.ts";
-import { PULL_ERRORS } from "../../../shared/cluster/stored-texts.ts";
-import {
-  type DockerImage,
-  decodePullProgress,
-  type PullProgress,
-} from "../../../shared/docker/engine-objects.ts";
 import {
   DOCKER_HUB,
   formatImageReference,
@@ -19,7 +13,13 @@ import {
   parseImageReference,
   pullTagOf,
   registryOf,
-} from "../../../shared/docker/image-names.ts";
+} from "../../../shared/cluster/image-names.ts";
+import { PULL_ERRORS } from "../../../shared/cluster/stored-texts.ts";
+import {
+  type DockerImage,
+  decodePullProgress,
+  type PullProgress,
+} from "../../../shared/docker/engine-objects.ts";
 import { isFromRegistry } from "../../../shared/protocol/image-identity.ts";
 import type { EnsureImageInit } from "../engine.ts";
 import { type EngineClient, EngineConnectionError } from "./engine-client.ts";

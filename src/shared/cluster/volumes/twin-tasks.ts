@@ -7,7 +7,7 @@
 import { posix } from "node:path";
 import { onceForEach } from "../../../base/data/memo.ts";
 import { canonicalHostPath } from "../../../base/disk/host-path.ts";
-import { repositoryOf } from "../../docker/image-names.ts";
+import { repositoryOf } from "../image-names.ts";
 import type { Labels, Mount, Task, TaskSpec } from "../objects.ts";
 import { sameValue } from "../same-value.ts";
 import { isWritable } from "../tasks/failover.ts";
