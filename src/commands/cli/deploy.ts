@@ -78,6 +78,7 @@ export const deployCommand: Command = {
   },
   examples: ["weft deploy", "weft deploy -f compose.yaml -f production.yaml --stack shop --prune"],
   async run(words) {
+    if (words.includes("-c")) throw new UsageError("Unknown option '-c'. Name files with -f");
     const { operands, flags } = splitWords(OPTIONS, words);
     if (operands.length > 0)
       throw new UsageError(

@@ -1,8 +1,9 @@
 /** Runs Docker Compose, which reads the files: `.env`, `env_file`, `include`, `extends`, profiles and overrides. */
-import { dirname } from "node:path";
+import { existsSync } from "node:fs";
+import { delimiter, dirname, join, resolve } from "node:path";
 import { type Json, recordOf } from "../../base/data/decode.ts";
 import { SystemError } from "../../base/errors.ts";
-import { CannotRunError, runProgram } from "../../base/process/program.ts";
+import { CannotRunError, type ProgramInit, runProgram } from "../../base/process/program.ts";
 import { OLDEST_CLI } from "./docker-cli.ts";
 import { parseProject } from "./escapes.ts";
 
@@ -14,6 +15,9 @@ const INSTALL =
 /** The plugin of Docker's CLI, and the same program on its own. */
 const PROGRAMS = [["docker", "compose"], ["docker-compose"]] as const;
 export type ComposeProgram = (typeof PROGRAMS)[number];
+
+/** Without -f, Compose looks for these in the working directory and above it. */
+const DEFAULT_FILES = ["compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml"];
 
 /** Options of `docker compose`. */
 export interface ComposeOptions {
@@ -66,17 +70,55 @@ export async function readProject(
   input: string,
   {
     flags = [],
-    environment = process.env,
-  }: { readonly flags?: readonly string[]; readonly environment?: NodeJS.ProcessEnv } = {},
+    ...init
+  }: Pick<ProgramInit, "environment" | "directory"> & { readonly flags?: readonly string[] } = {},
 ): Promise<{ readonly project: Json; readonly warnings: string }> {
   const args = [...words, ...projectFlags(options), "config", "--format", "json", ...flags];
   const { status, stdout, stderr } = await runProgram(name, args, {
+    ...init,
     input,
-    environment,
     deadlineMs: DEADLINE_MS,
   });
   if (status !== 0) throw new SystemError(`Docker Compose failed: ${stderr.trim()}`);
   return { project: parseProject(stdout), warnings: stderr };
+}
+
+/**
+ * The project with its paths as the file has them. `pwd` replaces $PWD. Compose then looks for each `env_file` in its
+ * working directory, so it runs in the project's.
+ */
+export async function readAsTyped(
+  program: ComposeProgram,
+  options: ComposeOptions,
+  { input, pwd }: { readonly input: string; readonly pwd: string },
+): Promise<Json> {
+  const directory = projectDirectory(options);
+  const absolute = (path: string) => (existsSync(path) ? resolve(path) : path);
+  const moved = {
+    ...options,
+    file: namedFiles(options).map(absolute),
+    "env-file": options["env-file"].map(absolute),
+    "project-directory": options["project-directory"] && directory,
+  };
+  const environment = { ...process.env, PWD: pwd };
+  const init = { flags: ["--no-path-resolution"], environment, directory };
+  return (await readProject(program, moved, input, init)).project;
+}
+
+function namedFiles({ file }: ComposeOptions): readonly string[] {
+  const { COMPOSE_FILE: files, COMPOSE_PATH_SEPARATOR: separator } = process.env;
+  return file.length > 0 || !files ? file : files.split(separator || delimiter);
+}
+
+function projectDirectory(options: ComposeOptions): string {
+  const [first] = namedFiles(options);
+  const named =
+    options["project-directory"] ?? (first && existsSync(first) ? dirname(first) : undefined);
+  if (named !== undefined || first !== undefined) return resolve(named ?? ".");
+  for (let directory = process.cwd(); ; directory = dirname(directory)) {
+    if (DEFAULT_FILES.some((name) => existsSync(join(directory, name)))) return directory;
+    if (directory === dirname(directory)) return process.cwd();
+  }
 }
 
 /** Compose does not print the variables behind secrets. It does print those of a service, from the same `.env`. */
@@ -87,7 +129,7 @@ export async function readVariables(
 ): Promise<Json> {
   if (names.length === 0) return {};
   const file = { services: { probe: { image: "probe", environment: [...new Set(names)] } } };
-  const directory = options["project-directory"] ?? dirname(options.file[0] ?? ".");
+  const directory = projectDirectory(options);
   const { project } = await readProject(
     program,
     { ...options, file: ["-"], "project-name": "probe", "project-directory": directory },

@@ -6,6 +6,7 @@ import {
   type ComposeOptions,
   type ComposeProgram,
   dockerCliVersion,
+  readAsTyped,
   readProject,
   readVariables,
 } from "./compose-program.ts";
@@ -79,17 +80,13 @@ async function ownMountsOf(
   if (mounts.length === 0) return [];
   // The same directory in a spelling that no file has, so that a path from $PWD stands out.
   const here = `${process.cwd()}/././.`;
-  const asTyped = await readProject(compose, options, input, {
-    flags: ["--no-path-resolution"],
-    environment: { ...process.env, PWD: here },
-  });
-  const typedMounts = bindMountsOf(asTyped.project);
+  const typedMounts = bindMountsOf(await readAsTyped(compose, options, { input, pwd: here }));
   return mounts.flatMap((mount) => {
     const { source = "/" } =
       typedMounts.find(
         ({ service, target }) => service === mount.service && target === mount.target,
       ) ?? {};
-    const typed = source.startsWith(here) ? `.${source.slice(here.length)}` : source;
+    const typed = source.startsWith(here) ? `$PWD${source.slice(here.length)}` : source;
     return isAbsolute(typed) ? [] : { ...mount, typed, found: examine(normalize(mount.source)) };
   });
 }

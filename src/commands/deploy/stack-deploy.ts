@@ -24,6 +24,8 @@ export interface Stack {
 
 export interface CliRun {
   readonly hasFailed: boolean;
+  /** Whether the CLI has accepted the files' keys. Only then does it ask the daemon for /info. */
+  readonly hasReadFiles: boolean;
   /** Its warnings and its error. */
   readonly messages: string;
 }
@@ -55,11 +57,15 @@ async function run(
   heldBack?: Writes,
 ): Promise<CliRun> {
   const socketPath = join(directory, "cli.sock");
-  await using _proxy = await startCliProxy({
+  await using proxy = await startCliProxy({
     socketPath,
     daemonSocketPath: (environment["DOCKER_HOST"] ?? "").slice("unix://".length),
     heldBack,
     needsLogin: (service) => !built.has(service),
+  });
+  let hasReadFiles = false;
+  proxy.on("request", ({ url = "" }) => {
+    hasReadFiles ||= url.endsWith("/info");
   });
   const args = [
     ...["stack", "deploy", "--with-registry-auth", ...flags],
@@ -73,5 +79,9 @@ async function run(
     deadlineMs: DEADLINE_MS,
     signal,
   });
-  return { hasFailed: status !== 0, messages: stderr.replaceAll(DIGEST_WARNING, "").trim() };
+  return {
+    hasFailed: status !== 0,
+    hasReadFiles,
+    messages: stderr.replaceAll(DIGEST_WARNING, "").trim(),
+  };
 }

@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
 import { listOf, recordOf, stringOf } from "../../base/data/decode.ts";
-import { replaceFile } from "../../base/disk/files.ts";
+import { fileFailure, replaceFile } from "../../base/disk/files.ts";
 import { InvalidParameterError, messageOf, SystemError } from "../../base/errors.ts";
 import { findCompose } from "../compose/compose-program.ts";
 import { convertFiles, type FilesInit } from "../compose/convert-files.ts";
@@ -31,7 +31,8 @@ export interface Source {
   readonly build?: Build;
 }
 
-const STACK_VERSION = /(?:^|^\s*\{?\s*")version"?\s*:\s*["']?3/m;
+/** In YAML, or in the JSON that `weft compose convert` prints. */
+const STACK_VERSION = /^(?:version|[ {]{0,4}"version"):[ "']{1,9}3/m;
 
 /**
  * A stack file goes to Docker's CLI as it is, and so means the same as in `docker stack deploy`. That is a file which
@@ -66,7 +67,7 @@ async function readStackFile({
     options["project-directory"] !== undefined;
   if (asksForCompose) return undefined;
   const texts = await Promise.all(
-    files.map(async (file) => (file === "-" ? input : await readFile(file, "utf8"))),
+    files.map(async (file) => (file === "-" ? input : await textOf(file))),
   );
   const text = texts.join("\n");
   if (!STACK_VERSION.test(text)) return undefined;
@@ -75,13 +76,21 @@ async function readStackFile({
     return "Docker's CLI would ignore .env.";
   const name = options.stack ?? options["project-name"] ?? projectNameOf(directory);
   const stack = { name, files, input, built: new Set<string>() };
-  const { hasFailed, messages, writes } = await rehearse(stack, workplace);
-  if (hasFailed || messages.includes("Ignoring ")) return `Docker's CLI: ${messages}`;
+  const { hasFailed, hasReadFiles, messages, writes } = await rehearse(stack, workplace);
+  if (!hasReadFiles || messages.includes("Ignoring ")) return `Docker's CLI: ${messages}`;
+  // A lost connection must not change what the file means.
+  if (hasFailed) throw new InvalidParameterError(messages);
   // The CLI has made each relative path absolute.
   const own = bindSourcesIn(writes).find(
     (source) => !text.includes(source) && (source.startsWith(directory) || /(\.\.|~)\//.test(text)),
   );
   return own === undefined ? { stack, writes } : `The nodes lack the path ${own}.`;
+}
+
+function textOf(file: string): Promise<string> {
+  return readFile(file, "utf8").catch((error: unknown) => {
+    throw fileFailure("read", file, error);
+  });
 }
 
 /** Compose's rule. */

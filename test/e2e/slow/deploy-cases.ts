@@ -27,6 +27,7 @@ services:
   worker:
     <<: *server
     command: /work
+    env_file: .env
     volumes: ["\${PWD}/work:/work:ro", "../shared:/shared:ro"]
 `;
 const OVERRIDE = `
@@ -116,6 +117,9 @@ export function deployCases(swarmOf: () => Swarm): void {
         printed,
       );
       assert.equal(await page(), "first");
+      // A registry could have an older image of the file's own name.
+      const images = "docker stack services notes --format '{{.Image}}'";
+      assert.equal(await succeeds(images), "notes-web:latest\nnotes-web:latest\n");
     });
 
     it("restarts nothing after a build from the cache, and only the reader of a changed file", async () => {
@@ -174,6 +178,18 @@ export function deployCases(swarmOf: () => Swarm): void {
       assert.match(await succeeds("weft logs notes"), /^\S+ notes_slots.1@n1 \| slot 1\n$/);
     });
 
+    it("converts a file with a version only for a key that Docker's CLI lacks", async () => {
+      const dryRun = (keys: string, cli: "debian" | "newest") =>
+        run("weft deploy -f - --dry-run", { stdin: STACK_FILE + keys, cli });
+      for (const cli of ["debian", "newest"] as const) {
+        const converted = await dryRun("    mem_limit: 64m\n", cli);
+        assert.match(converted.stderr, /The file is read as a Compose file/);
+        assert.match(converted.stdout, /notes_slots +change .*resources/);
+        const failed = await dryRun("    secrets: [s]\nsecrets: { s: { external: true } }\n", cli);
+        assert.match(failed.stderr, /^weft deploy: .*secret not found: s\n/);
+      }
+    });
+
     it("says what Ctrl-C leaves behind", async () => {
       await laptop.write(
         "notes/stack.yml",
@@ -191,6 +207,11 @@ export function deployCases(swarmOf: () => Swarm): void {
 
     it("lets 'weft compose convert --strict' pass only the paths that reach the nodes", async () => {
       assert.match(await succeeds("weft compose convert --strict"), /"file": ".*\/notes\/page"/);
+      for (const command of [
+        "cd ..; weft compose convert -f notes/compose.yaml",
+        "mkdir sub; cd sub; weft compose convert",
+      ])
+        assert.match(await succeeds(command), /"file": ".*\/notes\/page"/);
       const stdin = 'services: { web: { volumes: ["./work:/writable"] } }';
       const { code, stderr } = await run("weft compose convert --strict -f compose.yaml -f -", {
         stdin,

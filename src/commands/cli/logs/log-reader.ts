@@ -1,6 +1,6 @@
 /** Reads the lines of `weft logs`: first the earlier ones, then with `follow` the new ones. */
 import { defined } from "../../../base/data/defined.ts";
-import { messageOf, UnavailableError } from "../../../base/errors.ts";
+import { UnavailableError } from "../../../base/errors.ts";
 import { demultiplex } from "../../../node/engine/docker/log-frames.ts";
 import { formatLines, type LogLine, parseLine, timeText } from "./log-lines.ts";
 
@@ -77,8 +77,9 @@ export class LogReader {
         }
       } catch (error) {
         if (!isConnectionLoss(error)) throw error;
-        if (messageOf(error) !== problem) warn(`waiting for the manager: ${messageOf(error)}`);
-        problem = messageOf(error);
+        const text = error instanceof UnavailableError ? error.message : "the connection has ended";
+        if (text !== problem) warn(`waiting for the manager: ${text}`);
+        problem = text;
       } finally {
         await this.#flush();
       }

@@ -50,11 +50,16 @@ function addressesOf(
 ): readonly Address[] {
   const at = (address: string | undefined, { publishedPort, protocol }: PortConfig) =>
     `${address?.includes(":") ? `[${address}]` : (address ?? "")}:${publishedPort}/${protocol}`;
-  const { boundTo } = publishAccess(spec.labels, port.publishedPort ?? 0);
-  // The nodes' own addresses may be outside of these networks.
-  const limit = boundTo === undefined ? "" : `, only at ${boundTo.join(", ")}`;
-  const hostOf = (node: Node | undefined) =>
-    boundTo === undefined ? node?.status.addr : undefined;
+  const onNode = (node: Node | undefined, shown: PortConfig, scope: string): Address => {
+    const { boundTo = node?.description?.publishDefault } = publishAccess(
+      spec.labels,
+      shown.publishedPort ?? 0,
+    );
+    // The node's own address may be outside of these networks.
+    return boundTo === undefined
+      ? { Address: at(node?.status.addr, shown), Scope: scope }
+      : { Address: at("", shown), Scope: `${scope}, only at ${boundTo.join(", ")}` };
+  };
   if (port.publishMode === "host") {
     return snapshot
       .tasksOfService(id)
@@ -67,11 +72,11 @@ function addressesOf(
         );
         const shown = port.publishedPort === undefined ? bound : port;
         if (node === undefined || shown === undefined) return [];
-        return { Address: at(hostOf(node), shown), Scope: `${nodeName(node)}${limit}` };
+        return onNode(node, shown, nodeName(node));
       });
   }
   return [
     ...LABELS.floating.of(spec.labels).map((address) => ({ Address: at(address, port) })),
-    { Address: at(hostOf(own), port), Scope: `every node${limit}` },
+    onNode(own, port, "every node"),
   ];
 }
