@@ -244,6 +244,18 @@ test("a running task without a record is recorded once", async (t) => {
   assert.deepEqual((await start(writer("t1", BIND))).facts.now.copyRecords, facts.now.copyRecords);
 });
 
+test("a running task of the last daemon is a writer until the worker has ended it", async (t) => {
+  const { engine, start } = makeHost(t);
+  engine.createVolume("data");
+  const task = writer("t1");
+  const { lines, facts } = await start(task);
+  assert.deepEqual(await lines(), ["t1"]);
+  const local = { task, status: task.status, isAssigned: false, readiness: undefined };
+  facts.set("tasks", new Map([[task.id, local]]));
+  facts.set("tasks", new Map());
+  assert.deepEqual(await lines(), ["t1 none"]);
+});
+
 test("a reader, a cache and a volume for one task get no record", async (t) => {
   const { engine, start } = makeHost(t);
   for (const name of ["data", "data-t3", "data-n1"]) engine.createVolume(name);

@@ -58,8 +58,10 @@ export class CopyRecorder {
   readonly #path: string;
   readonly #file: Reconciler;
   readonly #directories: DirectoryWatch;
-  /** The last daemon's running tasks, until the worker has published its own. */
+  /** The last daemon's running tasks, each until the worker has published its state. */
   #inherited: readonly Task[] = [];
+  /** The same tasks, until each has its records. */
+  #unrecorded: readonly Task[] = [];
   #fromImages = new Map<string, string>();
   /** The empty volumes that the Engine may be filling from an image, by task ID. */
   readonly #filling = new Map<string, readonly string[]>();
@@ -79,6 +81,7 @@ export class CopyRecorder {
     });
     this.#directories = new DirectoryWatch(components, () => this.#lookAgain());
     facts.watch(["tasks"], () => {
+      this.#inherited = this.#inherited.filter(({ id }) => !facts.now.tasks.has(id));
       const hasLostWriter = (record: CopyRecord) =>
         this.#written.has(record.generation) && !this.#isWritten(record);
       if (this.#records.some(hasLostWriter)) this.#lookAgain();
@@ -93,6 +96,7 @@ export class CopyRecorder {
   start(running: readonly Task[]): void {
     const { facts, log } = this.#components;
     this.#inherited = running;
+    this.#unrecorded = running;
     try {
       const saved = readCopyFile(this.#path);
       if (saved === undefined) return;
@@ -178,12 +182,12 @@ export class CopyRecorder {
 
   /** Version 0.7.0 has not recorded bind mounts, and earlier ones nothing. Their running tasks are recorded once. */
   async #recordInherited(): Promise<void> {
-    for (const task of this.#inherited) {
+    for (const task of this.#unrecorded) {
       const isRecorded = (name: string) => this.#records.some(({ volume }) => volume === name);
       const names = recordedVolumesOf(task, this.#node).filter((name) => !isRecorded(name));
       await this.#recordWriter(task, names, { isRunning: true });
     }
-    if (this.#components.facts.now.tasks.size > 0) this.#inherited = [];
+    this.#unrecorded = [];
   }
 
   async #recordWriter(task: Task, names: readonly string[], { isRunning = false } = {}) {
