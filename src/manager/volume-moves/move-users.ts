@@ -9,11 +9,12 @@ import {
 import { hasEnded, isInPhase } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   followedVolumesOf,
+  followsVolumes,
   hasVolume,
   isLocalVolume,
 } from "../../shared/cluster/volumes/local-volumes.ts";
 import { isCopier, mountsAny } from "../local-volumes/move-marks.ts";
-import { claimantOf } from "../local-volumes/volume-claims.ts";
+import { claimantOf, serviceOf } from "../local-volumes/volume-claims.ts";
 import type { Snapshot } from "../store/store.ts";
 
 /** The node's tasks that mount one of the volumes and have not ended, stopping ones included. */
@@ -58,7 +59,11 @@ export function volumeGroupsOn(snapshot: Snapshot, node: Node): readonly (readon
     .tasksOfNode(node.id)
     .filter((task) => isInPhase(task, "pending", "starting", "running"))
     .map((task) => followedVolumesOf(task).map(({ name }) => name));
-  const ofClaims = Array.from(Map.groupBy(node.volumeClaims ?? [], claimantOf).values(), (claims) =>
+  // A service that has become a cache still has its claims.
+  const followed = (node.volumeClaims ?? []).filter((claim) =>
+    followsVolumes(serviceOf(snapshot, claim)?.spec.labels ?? {}),
+  );
+  const ofClaims = Array.from(Map.groupBy(followed, claimantOf).values(), (claims) =>
     claims.map(({ volume }) => volume),
   );
   let groups: readonly (readonly string[])[] = [];

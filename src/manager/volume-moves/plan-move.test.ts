@@ -82,7 +82,10 @@ test("the user chooses between the copies of replicas", async () => {
   await listVolumes(cluster, { n2: ["data", "log"] });
   await scale(cluster, "db", 2);
   assert.throws(() => plan(cluster), /is on n1, n2: choose one with --from/);
-  assert.throws(() => plan(cluster, { from: "n1" }), /db\.2 uses another volume data on n2/);
+  assert.throws(
+    () => plan(cluster, { from: "n1" }),
+    /db\.2 uses another volume data on n2, .*nothing\.$/m,
+  );
   assert.equal(plan(cluster, { from: "n2", to: "n3" }), "data,log n2 n3");
 });
 
