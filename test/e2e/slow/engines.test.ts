@@ -94,6 +94,23 @@ describe("an old and a new Engine", { skip: (await labUnavailable()) ?? false },
     await runsEverywhere(older, "up");
   });
 
+  it("a renamed service with another variable waits, because its image declares the volume", async () => {
+    const options = ["-d", "--no-resolve-image", "--mode=global", "--mount=src=rows,dst=/data"];
+    const create = (name: string) =>
+      newer.dockerOk(["service", "create", ...options, `--name=${name}`, `-e=A=${name}`, "down"]);
+    const runOnBoth = (name: string) =>
+      until(async () => (await swarm.running(name)).length === 2, { what: name, ...WAIT });
+    await create("db");
+    await runOnBoth("db");
+    await create("renamed");
+    const waitOnBoth = async () =>
+      (await swarm.ps("renamed")).match(/db runs the same program on volume rows/g)?.length === 2;
+    await until(waitOnBoth, { what: "two waiting twins", ...WAIT });
+    await swarm.remove("db");
+    await runOnBoth("renamed");
+    await swarm.remove("renamed");
+  });
+
   it("a service's driver options apply, or cause a warning", async () => {
     const network = `name=back,${OPTION}.ifname=back0,${OPTION}.sysctls=net.ipv4.conf.IFNAME.arp_announce=2`;
     const { stderr } = await older.docker([
