@@ -36,6 +36,7 @@ export class SimEngine extends FakeEngine {
   slowness = 1;
   /** Called before a program gets its stop signal from the daemon. */
   onStop: (program: Program) => void = () => {};
+  onStart: (program: Program) => void = () => {};
   readonly #host: Host;
   readonly #keeper: FakeKeeper;
   readonly #images: typeof IMAGES;
@@ -87,6 +88,7 @@ export class SimEngine extends FakeEngine {
     container.state = { ...container.state, pid: program.pid };
     this.programs.set(program.config.taskID, program);
     this.#note(program, "starts");
+    this.onStart(program);
     this.#connect();
     void this.#run(program);
   }

@@ -8,7 +8,10 @@ import { currentProcess } from "../world/process.ts";
 export const TARGET_PORT = 80;
 
 export interface Image
-  extends Pick<FakeProgram, "codeOnSignal" | "imageVolumes" | "output" | "startError"> {
+  extends Pick<
+    FakeProgram,
+    "codeOnSignal" | "imageVolumes" | "output" | "startError" | "writesFiles"
+  > {
   /** The longest time from the start until the program listens. */
   readonly startMs: number;
   /** The longest time from the stop signal to its end. */
@@ -25,6 +28,7 @@ export interface Image
 export const IMAGES: Readonly<Record<string, Image>> = {
   "quick:latest": { startMs: 50, stopMs: 20 },
   "database:latest": { startMs: 50, stopMs: 20, imageVolumes: ["/data"] },
+  "idle:latest": { startMs: 50, stopMs: 20, writesFiles: false },
   "slow:latest": { startMs: 3_000, stopMs: 3_000 },
   "checked:latest": { startMs: 2_000, stopMs: 500, health: "healthy" },
   "late:latest": { startMs: 100_000, stopMs: 20 },

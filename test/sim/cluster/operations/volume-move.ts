@@ -40,6 +40,7 @@ export const MOVE_VOLUME: Operation = {
 
 interface MoveScript {
   readonly volume: string;
+  readonly from?: SimNode;
   readonly to?: SimNode;
   /** The command dies if this resolves with true. Its rejection stands for a lost answer. */
   readonly onStep?: (step: MoveStep) => Promise<boolean>;
@@ -62,7 +63,7 @@ function checkedCopy(cluster: Cluster, volume: string): NonNullable<MoveScript["
 export async function move(
   cluster: Cluster,
   manager: SimNode,
-  { volume, to, onStep, beginCopy = checkedCopy(cluster, volume) }: MoveScript,
+  { volume, from, to, onStep, beginCopy = checkedCopy(cluster, volume) }: MoveScript,
 ): Promise<void> {
   const { world } = cluster;
   const death = Promise.withResolvers<never>();
@@ -112,7 +113,13 @@ export async function move(
   const { clock } = currentProcess();
   const { signal } = new AbortController();
   const print = (line: string) => cluster.note(line);
-  const request = { Volume: volume, To: to?.name, Image: "quick:latest", Identity: "key" };
+  const request = {
+    Volume: volume,
+    From: from?.name,
+    To: to?.name,
+    Image: "quick:latest",
+    Identity: "key",
+  };
   cluster.note(`weft volume move ${volume} ${to?.name ?? ""}`);
   try {
     await Promise.race([
