@@ -1,4 +1,5 @@
-import type { Site, SiteHost } from "./site.ts";
+import type { Site } from "./site.ts";
+import type { SiteHost } from "./site-host.ts";
 
 /** Something that an operator does. */
 export interface Action {
@@ -11,6 +12,7 @@ export interface Action {
     | "drain"
     | "outage"
     | "disk"
+    | "files"
     | "move"
     | "snapshot"
     | "restore"
@@ -26,3 +28,12 @@ export interface Action {
 }
 
 export type Actions = Readonly<Record<string, Action>>;
+
+export function onHost(
+  topic: NonNullable<Action["topic"]>,
+  weight: number,
+  isPossible: NonNullable<Action["isPossible"]>,
+  run: Action["run"],
+): Action {
+  return { topic, weight, isOnHost: true, isPossible, run };
+}

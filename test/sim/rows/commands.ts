@@ -5,7 +5,8 @@ import { scale, setImage } from "../cluster/operations/services.ts";
 import type { ServiceSpec } from "../cluster/operations/specs.ts";
 import { move } from "../cluster/operations/volume-move.ts";
 import type { Action, Actions } from "./action.ts";
-import { type Site, type SiteHost, VOLUME } from "./site.ts";
+import type { Site } from "./site.ts";
+import { DEVICE, type SiteHost, VOLUME } from "./site-host.ts";
 
 const IMAGE = "database:latest";
 
@@ -26,43 +27,51 @@ export const COMMANDS: Actions = {
     weight: 3,
     topic: "drain",
     isOnHost: true,
-    isPossible: (site, host) => !isDrained(site, host),
+    isPossible: (site, host) => !site.isDrained(host),
     run: ({ cluster, random }, { node }) => setAvailability(cluster, random, node, "drain"),
   },
   activate: {
     weight: 3,
     isOnHost: true,
-    isPossible: isDrained,
+    isPossible: (site, host) => site.isDrained(host),
     run: ({ cluster, random }, { node }) => setAvailability(cluster, random, node, "active"),
   },
   move: {
     weight: 4,
     topic: "move",
     isOnHost: true,
-    isPossible: (site, host) => isReplicated(site) && host.databases.length === 0,
-    run: (site, { node }) =>
-      move(site.cluster, site.manager.node, {
-        volume: VOLUME,
-        to: node,
-        beginCopy(from, to) {
-          const rows = new Set(site.host(from).rows);
-          site.host(to).rows.clear();
-          return () => {
-            site.host(to).rows = rows;
-          };
-        },
-      }),
+    isPossible: (site, host) => isReplicated(site) && !host.isBound && host.databases.length === 0,
+    run: moveTo,
   },
-  forget: choosing("forget", (site, host) => site.giveUpCopy(host)),
+  forget: choosing("forget", (site, host) => {
+    site.giveUpCopy(host);
+    site.writes.forget(host);
+  }),
   return: choosing("return", (site, host) => {
     for (const other of site.hosts.filter((each) => each !== host))
       for (const program of other.databases) site.abandoned.add(program);
     site.giveUp((row) => !host.rows.has(row));
+    site.writes.expectOnlyOf([]);
   }),
 };
 
 export async function choosePolicy(site: Site): Promise<void> {
   await site.ask("POST", `/weft/volumes/policy?name=${site.setting.policy}`);
+}
+
+async function moveTo(site: Site, target: SiteHost): Promise<void> {
+  let source = target;
+  await move(site.cluster, site.manager.node, {
+    volume: VOLUME,
+    to: target.node,
+    beginCopy(from) {
+      source = site.host(from);
+      const rows = new Set(source.rows);
+      target.rows.clear();
+      return () => target.fill(rows);
+    },
+  });
+  site.writes.move(source, target);
 }
 
 async function deployWithPrune(site: Site): Promise<void> {
@@ -73,7 +82,9 @@ async function deployWithPrune(site: Site): Promise<void> {
 /** `docker stack deploy`. The variable differs after a rename, so only the image's `VOLUME` shows the twin. */
 export async function deploy(site: Site): Promise<void> {
   const Labels = { "com.docker.stack.namespace": site.file.stack };
-  const Mounts = [{ Type: "volume", Source: VOLUME, Target: "/data", VolumeOptions: { Labels } }];
+  const Options = { type: "none", o: "bind", device: DEVICE };
+  const VolumeOptions = site.manager.isBound ? { Labels, DriverConfig: { Options } } : { Labels };
+  const Mounts = [{ Type: "volume", Source: VOLUME, Target: "/data", VolumeOptions }];
   const spec: ServiceSpec = {
     Name: site.serviceName,
     Labels,
@@ -119,8 +130,4 @@ function choosing(verb: string, giveUp: (site: Site, host: SiteHost) => void): A
 
 function isReplicated({ setting }: Site): boolean {
   return setting.mode === "replicated";
-}
-
-function isDrained({ cluster }: Site, { node }: SiteHost): boolean {
-  return cluster.objectOf(node)?.spec.availability === "drain";
 }

@@ -6,9 +6,10 @@ import { Violation } from "../cluster/checks/check.ts";
 import { restoreFiles, takeSnapshot } from "../cluster/managers/snapshots.ts";
 import { DATA_DIR } from "../cluster/node.ts";
 import { join, LISTEN_ADDR, removeNode } from "../cluster/operations/nodes.ts";
-import type { Action, Actions } from "./action.ts";
+import { type Actions, onHost } from "./action.ts";
 import { choosePolicy, deploy } from "./commands.ts";
-import { type Site, type SiteHost, VOLUME } from "./site.ts";
+import type { Site } from "./site.ts";
+import type { SiteHost } from "./site-host.ts";
 
 const OFF_MS = 5_000;
 const START_MS_MAX = 60_000;
@@ -27,13 +28,20 @@ export const HOST_WORK: Actions = {
     run: start,
   },
   reboot: onHost("outage", 1, isRunning, (site, host) => whileOff(site, host, () => {})),
-  prune: onHost("disk", 2, hasUnusedCopy, prune),
-  unmount: onHost("disk", 2, isMounted, (site, host) =>
-    whileOff(site, host, () => {
-      host.unmounted = host.saveDisk();
-      host.emptyDisk.putBack();
-    }),
+  /** The first step of an operator whose volume binds the data disk. */
+  bind: {
+    weight: 0,
+    async run({ hosts }) {
+      for (const host of hosts) {
+        host.isBound = true;
+        host.emptyDisk.putBack();
+      }
+    },
+  },
+  "new-disk": onHost("disk", 1, isMounted, (site, host) =>
+    whileOff(site, host, () => host.moveToNewDisk()),
   ),
+  unmount: onHost("disk", 2, isMounted, (site, host) => whileOff(site, host, () => host.unmount())),
   mount: onHost(
     "disk",
     3,
@@ -46,13 +54,13 @@ export const HOST_WORK: Actions = {
   snapshot: { weight: 2, topic: "snapshot", isPossible: isWhole, run: snapshotHosts },
   revert: onHost("snapshot", 3, hasSnapshot, (site, host) =>
     whileOff(site, host, () => {
-      host.snapshot?.putStateBack();
+      revertState(site, host);
       replaceDisk(site, host, host.snapshot?.disk);
     }),
   ),
   /** The snapshot leaves out the data disk. */
   "revert-state": onHost("snapshot", 2, hasSnapshot, (site, host) =>
-    whileOff(site, host, () => host.snapshot?.putStateBack()),
+    whileOff(site, host, () => revertState(site, host)),
   ),
   backup: { weight: 1, topic: "restore", isPossible: (site) => !site.areAllManagers, run: backUp },
   restore: { weight: 1.5, topic: "restore", isPossible: canRestore, run: restore },
@@ -68,36 +76,41 @@ export const HOST_WORK: Actions = {
       await deploy(site);
     },
   },
-  replace: onHost(
-    "rejoin",
-    1,
-    (site, host) => host !== site.manager && !site.areAllManagers,
-    async (site, host) => {
-      await removeNode(site.cluster, site.random, host.node.nodeID);
-      site.giveUpCopy(host);
-      await reset(site, host);
-      await join(site.cluster, site.random, host.node, "Worker");
-    },
+  replace: onHost("rejoin", 1, isWorker, async (site, host) => {
+    await removeNode(site.cluster, site.random, host.node.nodeID);
+    site.giveUpCopy(host);
+    site.writes.expectOnlyOf([]);
+    await reset(site, host);
+    await join(site.cluster, site.random, host.node, "Worker");
+  }),
+  reinstall: onHost("rejoin", 1, mayReinstall, (site, host) => reinstall(site, host, () => {})),
+  /** A playbook runs `docker volume create`, as `external: true` invites. */
+  "reinstall-create": onHost("rejoin", 1, mayReinstall, (site, host) =>
+    reinstall(site, host, () => host.createVolume()),
   ),
-  rebuild: { weight: 1, topic: "rejoin", isPossible: allRun, run: rebuild },
+  rebuild: { weight: 1, topic: "rejoin", isPossible: mayRebuild, run: rebuild },
 };
 
-function onHost(
-  topic: NonNullable<Action["topic"]>,
-  weight: number,
-  isPossible: NonNullable<Action["isPossible"]>,
-  run: Action["run"],
-): Action {
-  return { topic, weight, isOnHost: true, isPossible, run };
-}
-
-function isRunning(_: Site, { node }: SiteHost): boolean {
-  return node.daemon !== undefined;
+function isRunning(_: Site, host: SiteHost): boolean {
+  return host.isRunning;
 }
 
 /** The operator's manager keeps running, and keeps its quorum. */
 function mayStop(site: Site, host: SiteHost): boolean {
   return host !== site.manager && (site.areAllManagers ? allRun(site) : isRunning(site, host));
+}
+
+function isWorker(site: Site, host: SiteHost): boolean {
+  return host !== site.manager && !site.areAllManagers;
+}
+
+function mayReinstall(site: Site, host: SiteHost): boolean {
+  return isWorker(site, host) && isMounted(site, host);
+}
+
+/** Only the managers know of the rows on a reinstalled host's disk, so the operator mounts it first. */
+function mayRebuild(site: Site): boolean {
+  return site.hasDeadNode ? isWhole(site) : allRun(site);
 }
 
 function isMounted(_: Site, { unmounted }: SiteHost): boolean {
@@ -110,10 +123,6 @@ export function allRun(site: Site): boolean {
 
 function isWhole(site: Site): boolean {
   return allRun(site) && site.hosts.every((host) => isMounted(site, host));
-}
-
-function hasUnusedCopy(_: Site, { node: { host, engine } }: SiteHost): boolean {
-  return host.isUp && engine.hasVolume(VOLUME) && engine.programs.size === 0;
 }
 
 /** A host that loses its state while its disk is away keeps no trace of its rows, so the operator mounts the disk first. */
@@ -142,29 +151,28 @@ export async function whileOff(site: Site, host: SiteHost, work: () => unknown):
   await start(site, host);
 }
 
-/** `docker system prune --volumes`. */
-async function prune(site: Site, host: SiteHost): Promise<void> {
-  const { engine, services } = host.node;
-  await services.call(async () => {
-    for (const id of Array.from(engine.containers.keys()))
-      if (engine.programs.size === 0) await engine.remove(id);
-    if (engine.containers.size > 0) return;
-    site.giveUpCopy(host, (row) => host.rows.has(row));
-    host.rows.clear();
-    engine.removeVolume(VOLUME);
-  });
-}
-
 /** The operator destroys the rows that the other disk lacks. */
 function replaceDisk(site: Site, host: SiteHost, disk = host.emptyDisk): void {
-  site.giveUpCopy(host, (row) => host.has(row) && !disk.rows.has(row));
-  host.unmounted = undefined;
-  disk.putBack();
+  site.destroy(host, (row) => host.has(row) && !disk.rows.has(row));
+  host.mount(disk);
+}
+
+function revertState(site: Site, host: SiteHost): void {
+  site.writes.rewind();
+  host.snapshot?.putStateBack();
 }
 
 async function snapshotHosts({ hosts }: Site): Promise<void> {
-  for (const host of hosts)
-    host.snapshot = { putStateBack: takeSnapshot(host.node), disk: host.saveDisk() };
+  for (const host of hosts) {
+    const { engine } = host.node;
+    // A data root on the system disk is a part of the host's state.
+    const parts = [takeSnapshot(host.node), ...(host.isBound ? [engine.saveDataRoot()] : [])];
+    const putStateBack = () => {
+      for (const putBack of parts) putBack();
+      engine.losePower();
+    };
+    host.snapshot = { putStateBack, disk: host.saveDisk() };
+  }
 }
 
 async function backUp(site: Site): Promise<void> {
@@ -175,8 +183,9 @@ async function backUp(site: Site): Promise<void> {
 function restore(site: Site): Promise<void> {
   const { node } = site.manager;
   return whileOff(site, site.manager, async () => {
+    site.writes.rewind();
     restoreFiles(node, () => site.backup?.());
-    removeState(site.manager, CONTENT);
+    removeState(site.manager, [...CONTENT, COPY_RECORDS_FILE]);
     node.powerOn();
     node.daemon?.kill();
     const command = node.host.spawn("weft restore", () => {});
@@ -186,11 +195,10 @@ function restore(site: Site): Promise<void> {
   });
 }
 
-function removeState({ node }: SiteHost, kept: readonly string[] = []): void {
+function removeState({ node }: SiteHost, kept: readonly string[]): void {
   const files = node.host.disk.filesAt(DATA_DIR);
   for (const name of files.readdir(DATA_DIR))
-    if (![...kept, COPY_RECORDS_FILE].includes(name))
-      files.rm(`${DATA_DIR}/${name}`, { recursive: true });
+    if (!kept.includes(name)) files.rm(`${DATA_DIR}/${name}`, { recursive: true });
   files.fsync(files.open(DATA_DIR));
   node.engine.containers.clear();
 }
@@ -198,7 +206,18 @@ function removeState({ node }: SiteHost, kept: readonly string[] = []): void {
 /** `weft reset --force`. The host becomes another node, so the operator discards the snapshots and the backup. */
 function reset(site: Site, host: SiteHost): Promise<void> {
   site.discardSaves();
-  return whileOff(site, host, () => removeState(host));
+  return whileOff(site, host, () => removeState(host, [COPY_RECORDS_FILE]));
+}
+
+/** The host joins under its old name and address before its data disk is back. Its old node stays. */
+async function reinstall(site: Site, host: SiteHost, prepare: () => void): Promise<void> {
+  site.discardSaves();
+  await whileOff(site, host, () => {
+    host.reinstall();
+    removeState(host, []);
+    prepare();
+  });
+  await join(site.cluster, site.random, host.node, "Worker");
 }
 
 /** A new cluster on the same hosts, without a backup. */
@@ -206,6 +225,7 @@ async function rebuild(site: Site): Promise<void> {
   const { cluster, random, hosts, manager } = site;
   await Promise.all(hosts.map((host) => reset(site, host)));
   site.areAllManagers = false;
+  site.writes.rewind();
   const AdvertiseAddr = manager.node.host.address;
   await site.ask("POST", "/swarm/init", { ListenAddr: LISTEN_ADDR, AdvertiseAddr });
   await choosePolicy(site);

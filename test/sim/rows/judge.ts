@@ -5,7 +5,9 @@
 import type { WhyAnswer } from "../../../src/daemon/api/weft/reports/why-answer.ts";
 import { Violation } from "../cluster/checks/check.ts";
 import type { Program } from "../cluster/edges/programs.ts";
-import { type Row, type Site, type SiteHost, VOLUME } from "./site.ts";
+import { falseAlarm } from "./false-alarms.ts";
+import type { Site } from "./site.ts";
+import { isDatabase, type Row, type SiteHost, VOLUME } from "./site-host.ts";
 
 const ROW_MS = 1_000;
 /** The time for the nodes' reports to arrive, and for a task to start. */
@@ -13,6 +15,7 @@ const NOTICE_MS = 15_000;
 
 /** Each database that listens acknowledges rows, whether a manager knows of it or not. */
 export async function keepWriting(site: Site): Promise<never> {
+  for (const host of site.hosts) host.node.engine.onStart = (it) => noteStart(site, host, it);
   for (;;) {
     for (const host of site.hosts) {
       const services = [...new Set(host.databases.map(({ service }) => service))];
@@ -24,21 +27,42 @@ export async function keepWriting(site: Site): Promise<never> {
   }
 }
 
+/** A database writes files as soon as it starts, although it acknowledges no row yet. */
+function noteStart(site: Site, host: SiteHost, program: Program): void {
+  const { service } = program;
+  if (!isDatabase(service)) return;
+  const replica = site.replicaOf(program);
+  if (host.rows.size === 0 && site.writes.hasHadFiles(service, replica)) {
+    const problem = `empty start: ${program.config.name} has had files, and finds none on ${host.name}`;
+    if (site.setting.policy === "stay") site.cluster.world.fail(new Violation(problem));
+    site.emptyStarts.set(program, problem);
+  }
+  const row = { isOfAddedReplica: false };
+  host.rows.add(row);
+  site.writes.add(row, replica, host);
+}
+
 function commit(site: Site, host: SiteHost, program: Program): void {
   const hasMainRows = [...host.rows].some((row) => site.owed.has(row) && !row.isOfAddedReplica);
   const row = { isOfAddedReplica: site.hasGrown && !hasMainRows };
   host.rows.add(row);
-  if (!site.abandoned.has(program)) site.owed.add(row);
+  if (!site.abandoned.has(program)) {
+    site.owed.add(row);
+    site.writes.noteFiles(program.service, site.replicaOf(program));
+  }
+  site.writes.add(row, site.replicaOf(program), host);
   site.cluster.count("rows");
 }
 
 export async function judge(site: Site): Promise<void> {
   const { world } = site.cluster;
   const deadline = world.now + NOTICE_MS;
-  for (let found = await breach(site); found !== undefined; found = await breach(site)) {
+  const problem = async () => (await breach(site)) ?? (await falseAlarm(site));
+  for (let found = await problem(); found !== undefined; found = await problem()) {
     if (world.now >= deadline) throw new Violation(found);
     await world.sleep(NOTICE_MS / 5);
   }
+  site.emptyStarts.clear();
 }
 
 /** Resolves with whether the user wants a database to run. */
@@ -47,6 +71,9 @@ export async function noteReplicas(site: Site): Promise<boolean> {
   const wanted = Math.max(0, ...modes.map(({ Replicated }) => Replicated?.Replicas ?? 1));
   const running = site.hosts.flatMap(({ databases }) => databases).length;
   site.hasGrown = wanted > 1 || (site.hasGrown && running > 1);
+  // An older store does not know that the second replica has served alone meanwhile.
+  if (wanted > 1 && site.writes.isRewound)
+    for (const row of site.writes.of("2")) row.isOfAddedReplica = true;
   if (wanted < 2) site.giveUp((row) => row.isOfAddedReplica);
   return wanted > 0;
 }
@@ -58,19 +85,27 @@ async function breach(site: Site): Promise<string | undefined> {
   const { Services, Nodes } = await site.ask<WhyAnswer>("GET", "/weft/why");
   const problems = Services.flatMap(({ Causes }) => Causes.map((it) => `${it.Problem}. ${it.Fix}`));
   const why = problems.join(" | ") || "no problem";
+  const aboutVolume = problems.filter((text) => text.includes(VOLUME));
+  for (const [program, problem] of aboutVolume.length === 0 ? site.emptyStarts : [])
+    if (!program.hasEnded) return `${problem}. 'weft why' says: ${why}`;
+  const isGlobal = site.setting.mode === "global";
   const named = new Set([
-    ...problems
-      .filter((text) => text.includes(VOLUME))
-      .flatMap((text) => text.match(/\bn\d\b/g) ?? []),
+    ...hostsIn(aboutVolume),
+    // The only manager cannot tell a snapshot from a reboot. So a host that has not reported gets only a remark.
+    ...hostsIn(Services.flatMap(({ Remarks = [] }) => Remarks)).filter(
+      (name) => site.writes.isRewound && !site.host(name).isRunning,
+    ),
     // A manager cannot see the tasks of a node without its daemon.
-    ...(serving.length === 0 ? Nodes.map(({ Hostname }) => Hostname) : []),
+    ...Nodes.map(({ Hostname }) => Hostname).filter(
+      (name) => serving.length === 0 || (isGlobal && !serving.includes(site.host(name))),
+    ),
   ]);
   if (serving.length === 0 && site.owed.size > 0 && problems.length + named.size === 0)
     return "silent wait: no copy serves";
   const holdersOf = (row: Row) => site.hosts.filter((host) => host.has(row));
-  // Each host of a global service has a database of its own.
+  // A drained node has no task of a global service, and no other node needs its rows.
   const isAskedFor = (row: Row) =>
-    site.setting.mode === "replicated" || serving.some((host) => host.has(row));
+    !isGlobal || !holdersOf(row).some((host) => site.isDrained(host));
   const hidden = [...site.owed].filter(
     (row) =>
       isAskedFor(row) &&
@@ -89,6 +124,10 @@ async function servingHosts(site: Site): Promise<readonly SiteHost[]> {
     isListening &&
     tasks.some((task) => task.ID === config.taskID && task.DesiredState === "running");
   return site.hosts.filter(({ databases }) => databases.some(serves));
+}
+
+function hostsIn(texts: readonly string[]): readonly string[] {
+  return texts.flatMap((text) => text.match(/\bn\d\b/g) ?? []);
 }
 
 function namesOf(hosts: readonly SiteHost[]): string {

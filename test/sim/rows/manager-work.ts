@@ -8,7 +8,8 @@ import { DATA_DIR } from "../cluster/node.ts";
 import { LISTEN_ADDR } from "../cluster/operations/nodes.ts";
 import type { Actions } from "./action.ts";
 import { allRun, start, whileOff } from "./host-work.ts";
-import type { Site, SiteHost } from "./site.ts";
+import type { Site } from "./site.ts";
+import type { SiteHost } from "./site-host.ts";
 
 /** The only manager makes its first automatic copy after a minute. */
 const FIRST_COPY_MS = 65_000;
@@ -52,6 +53,7 @@ async function force(site: Site, host: SiteHost): Promise<void> {
   site.discardSaves();
   site.areAllManagers = false;
   site.manager = host;
+  site.writes.rewind();
   await site.ask("POST", "/swarm/init", { ListenAddr: LISTEN_ADDR, ForceNewCluster: true });
 }
 
@@ -65,6 +67,7 @@ function hasCopy({ manager, areAllManagers }: Site): boolean {
 function repair(site: Site): Promise<void> {
   const { node } = site.manager;
   return whileOff(site, site.manager, async () => {
+    site.writes.rewind();
     node.powerOn();
     node.daemon?.kill();
     node.host.disk.filesAt(DATA_DIR).rm(storeFile(storeDirectory(DATA_DIR)), {});

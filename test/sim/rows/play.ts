@@ -8,6 +8,7 @@ import { type Outcome, type SimulationInit, simulate } from "../cluster/run.ts";
 import { chance, fork, pick, pickByWeight } from "../cluster/world/chance.ts";
 import type { Action, Actions } from "./action.ts";
 import { COMMANDS, choosePolicy } from "./commands.ts";
+import { FILE_WORK } from "./file-work.ts";
 import { HOST_WORK } from "./host-work.ts";
 import { judge, keepWriting, noteReplicas } from "./judge.ts";
 import { MANAGER_WORK } from "./manager-work.ts";
@@ -21,6 +22,7 @@ const WAIT_MS = 40_000;
 
 const ACTIONS: Actions = {
   ...COMMANDS,
+  ...FILE_WORK,
   ...HOST_WORK,
   ...MANAGER_WORK,
   wait: { weight: 2, run: ({ cluster }) => cluster.world.sleep(WAIT_MS) },
@@ -96,7 +98,7 @@ function settingOf([policy, mode]: readonly string[]): Setting {
 function drawSetting(random: Random): Setting {
   return {
     policy: chance(random, 0.7) ? "stay" : "leave",
-    mode: chance(random, 0.85) ? "replicated" : "global",
+    mode: chance(random, 0.75) ? "replicated" : "global",
   };
 }
 
@@ -110,6 +112,7 @@ function* drawSteps(site: Site, random: Random): Iterable<string> {
   // The first saved states may be older than the service. The drain keeps it off the manager.
   const saves = topics.flatMap((topic) => (topic && SAVES[topic]) ?? []);
   const deploy = chance(random, 0.7) ? ["drain:n1", "deploy", "activate:n1"] : ["deploy"];
+  if (chance(random, 0.25)) yield "bind";
   yield* chance(random, 0.5) ? [...saves, ...deploy] : [...deploy, ...saves];
   for (let left = DRAWN_STEPS; left > 0; left--) {
     const possible = all.filter((it) => topics.includes(it.topic) && hostsFor(it).length > 0);

@@ -3,72 +3,18 @@ import assert from "node:assert/strict";
 import type { Random } from "../../../src/base/random.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { Program } from "../cluster/edges/programs.ts";
-import type { SimNode } from "../cluster/node.ts";
 import type { Inspected } from "../cluster/operations/operation.ts";
 import type { ServiceSpec } from "../cluster/operations/specs.ts";
 import type { Stage } from "../cluster/run.ts";
+import { isDatabase, type Row, SiteHost } from "./site-host.ts";
+import { type Replica, Writes } from "./writes.ts";
 
-export const VOLUME = "pgdata";
 export const POLICIES = ["stay", "leave"] as const;
 export const MODES = ["replicated", "global"] as const;
 
 export interface Setting {
   readonly policy: (typeof POLICIES)[number];
   readonly mode: (typeof MODES)[number];
-}
-
-export interface Row {
-  /** The row belongs to a second replica. A user who shrinks the service gives it up. */
-  readonly isOfAddedReplica: boolean;
-}
-
-/** The Engine's data root at one moment. */
-export interface DataDisk {
-  readonly rows: ReadonlySet<Row>;
-  /** Gives the host this content. The host must be off. */
-  readonly putBack: () => void;
-}
-
-export class SiteHost {
-  readonly node: SimNode;
-  readonly name: string;
-  /** The rows in the copy that the Engine has. */
-  rows = new Set<Row>();
-  /** The data disk, while the host runs without it. */
-  unmounted: DataDisk | undefined;
-  snapshot: { readonly putStateBack: () => void; readonly disk: DataDisk } | undefined;
-  readonly emptyDisk: DataDisk = {
-    rows: new Set(),
-    putBack: () => {
-      this.rows = new Set();
-      this.node.engine.replaceDataRoot();
-      this.node.engine.losePower();
-    },
-  };
-
-  constructor(node: SimNode) {
-    this.node = node;
-    this.name = node.name;
-  }
-
-  /** The database's programs. The other ones belong to `weft volume move`. */
-  get databases(): readonly Program[] {
-    return [...this.node.engine.programs.values()].filter(({ service }) => isDatabase(service));
-  }
-
-  has(row: Row): boolean {
-    return this.rows.has(row) || this.unmounted?.rows.has(row) === true;
-  }
-
-  saveDisk(): DataDisk {
-    const [rows, putRootBack] = [new Set(this.rows), this.node.engine.saveDataRoot()];
-    const putBack = () => {
-      this.rows = new Set(rows);
-      putRootBack();
-      this.node.engine.losePower();
-    };
-    return { rows, putBack };
-  }
 }
 
 export class Site {
@@ -89,6 +35,9 @@ export class Site {
   readonly owed = new Set<Row>();
   /** Programs on a copy that the user has given up. Their last rows are given up with it. */
   readonly abandoned = new WeakSet<Program>();
+  readonly writes = new Writes();
+  /** The programs of the present step that `weft why` has to report, each with its description. */
+  readonly emptyStarts = new Map<Program, string>();
 
   constructor({ cluster, random }: Stage, setting: Setting) {
     this.cluster = cluster;
@@ -102,8 +51,31 @@ export class Site {
     return `${this.file.stack}_${this.file.service}`;
   }
 
+  /** Whether the managers have a node that is no host any more, as after a reinstallation. */
+  get hasDeadNode(): boolean {
+    const nodes = this.cluster.objects?.list("node") ?? [];
+    return nodes.some(({ id }) => !this.hosts.some(({ node }) => node.nodeID === id));
+  }
+
+  /** Whether each node can report. */
+  get isComplete(): boolean {
+    return this.hosts.every(({ isRunning }) => isRunning) && !this.hasDeadNode;
+  }
+
   host(name: string): SiteHost {
     return this.hosts.find((host) => host.name === name) ?? assert.fail(`no host is named ${name}`);
+  }
+
+  isDrained({ node }: SiteHost): boolean {
+    return this.cluster.objectOf(node)?.spec.availability === "drain";
+  }
+
+  takesTasks(host: SiteHost): boolean {
+    return host.isRunning && this.cluster.objectOf(host.node)?.spec.availability === "active";
+  }
+
+  replicaOf({ host, config }: Program): Replica {
+    return this.setting.mode === "global" ? host.name : (config.name.split(".")[1] ?? "");
   }
 
   ask<T>(method: string, path: string, body?: unknown): Promise<T> {
@@ -125,14 +97,17 @@ export class Site {
     for (const row of this.owed) if (isGivenUp(row)) this.owed.delete(row);
   }
 
+  /** The user destroys these rows of the host. A removed service begins afresh after that. */
+  destroy(host: SiteHost, has: (row: Row) => boolean): void {
+    this.giveUpCopy(host, has);
+    const deployed = this.cluster.objects?.list("service").map(({ spec }) => spec.name) ?? [];
+    this.writes.expectOnlyOf(deployed);
+  }
+
   /** The user gives up these rows of the host, unless a database on another host has them too. */
   giveUpCopy(host: SiteHost, has = (row: Row) => host.has(row)): void {
     const used = this.hosts.filter((other) => other !== host && other.databases.length > 0);
     this.giveUp((row) => has(row) && !used.some(({ rows }) => rows.has(row)));
     for (const program of host.databases) this.abandoned.add(program);
   }
-}
-
-function isDatabase(service: string): boolean {
-  return !service.startsWith("weft-move-");
 }

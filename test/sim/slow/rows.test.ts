@@ -38,6 +38,13 @@ const MISTAKES = {
     "stay global backup deploy restore unmount:n3 rename-stack",
   "scaling up and down without the disk": `stay replicated ${ON_N2} unmount:n2 scale-2 scale-1`,
   "a second scale-up after a replica has served alone": `stay replicated ${ON_N2} drain:n2 scale-2 scale-1 scale-2 activate:n2 scale-1`,
+  "a reinstalled host with a volume made by hand": `stay replicated ${ON_N2} reinstall-create:n2 mount:n2`,
+  "a global service's reinstalled host": "stay global deploy reinstall:n2 mount:n2",
+  "a bound disk that is away": `stay replicated bind ${ON_N2} unmount:n2 mount:n2`,
+  "an old copy below a disk that is away": `stay replicated ${ON_N2} new-disk:n2 unmount:n2 mount:n2`,
+  "an archive in place of a pruned volume": `stay replicated ${ON_N2} tar:n2 drain:n2 prune:n2 activate:n2 untar:n2`,
+  "a volume that is moved by hand": `stay replicated ${ON_N2} move-by-hand:n3`,
+  "a stray copy in a drain": `stay replicated ${ON_N2} stray-copy:n3 drain:n2 activate:n2`,
 };
 
 async function pass(seed: number, words?: readonly string[]): Promise<void> {
@@ -48,7 +55,7 @@ async function pass(seed: number, words?: readonly string[]): Promise<void> {
 }
 
 for (const [mistake, words] of Object.entries(MISTAKES))
-  test(`${mistake} hides no row`, () => pass(1, words.split(" ")));
+  test(`${mistake} hides no row, and causes no false alarm`, () => pass(1, words.split(" ")));
 
 for (let seed = 1; seed <= SEEDS; seed++)
   test(`the operator of seed ${seed} loses no row unnoticed`, () => pass(seed));
