@@ -30,6 +30,7 @@ import {
 } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Engine, VolumePath } from "../engine/engine.ts";
 import { readCopyFile, writeCopyFile } from "./copy-file.ts";
+import { CopySightings } from "./copy-sightings.ts";
 import { DirectoryWatch, isEmpty } from "./directory-watch.ts";
 import type { FactsOf } from "./facts.ts";
 
@@ -58,13 +59,11 @@ export class CopyRecorder {
   readonly #path: string;
   readonly #file: Reconciler;
   readonly #directories: DirectoryWatch;
+  readonly #sightings: CopySightings;
   /** The last daemon's running tasks, each until the worker has published its state. */
   #inherited: readonly Task[] = [];
   /** The same tasks, until each has its records. */
   #unrecorded: readonly Task[] = [];
-  #fromImages = new Map<string, string>();
-  /** The empty volumes that the Engine may be filling from an image, by task ID. */
-  readonly #filling = new Map<string, readonly string[]>();
   /** The generations that had a writer at their last look. */
   readonly #written = new Set<string>();
 
@@ -76,9 +75,13 @@ export class CopyRecorder {
       clock,
       retryMs: RETRY_MS,
       pass: () =>
-        writeCopyFile(this.#path, { records: this.#records, fromImages: this.#fromImages }),
+        writeCopyFile(this.#path, {
+          records: this.#records,
+          fromImages: this.#sightings.fromImages,
+        }),
       onError: (error) => log.warn("the writers of volumes cannot be stored", { error }),
     });
+    this.#sightings = new CopySightings(components.engine);
     this.#directories = new DirectoryWatch(components, () => this.#lookAgain());
     facts.watch(["tasks"], () => {
       this.#inherited = this.#inherited.filter(({ id }) => !facts.now.tasks.has(id));
@@ -100,7 +103,7 @@ export class CopyRecorder {
     try {
       const saved = readCopyFile(this.#path);
       if (saved === undefined) return;
-      this.#fromImages = new Map(saved.fromImages);
+      for (const [name, state] of saved.fromImages) this.#sightings.fromImages.set(name, state);
       facts.set("copyRecords", saved.records);
     } catch (error) {
       log.warn("the writers of volumes cannot be read", { path: this.#path, error });
@@ -132,14 +135,17 @@ export class CopyRecorder {
   /** Runs the creation of the task's container. The image's files in a new volume do not count as the volume's own. */
   async creating<T>(task: Task, create: () => Promise<T>): Promise<T> {
     const empty: string[] = [];
-    for (const name of this.#volumesOf(task))
+    // A running writer may put its own files there meanwhile.
+    for (const name of this.#volumesOf(task).filter((each) => !this.#hasWriter(each)))
       if (isEmpty(await this.#directoryFor(task, name))) empty.push(name);
     if (empty.length === 0) return await create();
-    this.#filling.set(task.id, empty);
+    const { fromImages } = this.#sightings;
     try {
-      return await create();
+      return await this.#sightings.filling(empty, create);
     } finally {
-      await this.#noteImageFiles(empty).finally(() => this.#filling.delete(task.id));
+      for (const name of empty.filter((each) => this.#hasWriter(each))) fromImages.delete(name);
+      if (empty.some((name) => fromImages.has(name))) this.#file.markDirty();
+      await this.#file.idle();
     }
   }
 
@@ -147,7 +153,7 @@ export class CopyRecorder {
   async record(task: Task): Promise<void> {
     await this.#recordWriter(task, recordedVolumesOf(task, this.#node));
     for (const volume of this.#volumesOf(task, { isWritten: true }))
-      if (this.#fromImages.delete(volume)) this.#file.markDirty();
+      if (this.#sightings.fromImages.delete(volume)) this.#file.markDirty();
     for (const volume of task.sentVolumes ?? [])
       this.#set(this.#records.map((it) => (it.volume === volume ? { ...it, isSent: true } : it)));
     await this.#file.idle();
@@ -164,10 +170,11 @@ export class CopyRecorder {
     // The watch begins before the records' own looks, so it misses no change after those.
     const found = await this.#directories.watch(Array.from(paths.values(), ({ path }) => path));
     for (const name of recorded) await this.#check(name);
-    for (const name of this.#fromImages.keys()) if (!paths.has(name)) this.#fromImages.delete(name);
+    for (const name of this.#sightings.fromImages.keys())
+      if (!paths.has(name)) this.#sightings.fromImages.delete(name);
     const where = (is: (directory: Directory | undefined) => boolean) =>
       [...paths]
-        .filter(([name, files]) => is(this.#asSeen(name, files, found.get(files.path))))
+        .filter(([name, files]) => is(this.#sightings.judged(name, files, found.get(files.path))))
         .map(([name]) => name)
         .sort();
     return {
@@ -223,7 +230,7 @@ export class CopyRecorder {
           { isWritten: this.#isWritten(record), wasWritten: this.#wasWritten(record) },
         ]),
     );
-    const sighting = await this.#sightingOf(name);
+    const sighting = await this.#sightings.of(name);
     const records = this.#records.flatMap((record) => {
       const use = uses.get(record);
       if (use === undefined) return record;
@@ -236,57 +243,22 @@ export class CopyRecorder {
     return sighting;
   }
 
-  async #sightingOf(name: string): Promise<Sighting> {
-    const { engine } = this.#components;
-    if (isBoundPath(name))
-      return { identity: "", disk: "", directory: (await engine.lookInto([name]))[0] };
-    const { identity, files } = (await engine.inspectVolume(name)) ?? {};
-    const directory = files && this.#asSeen(name, files, (await engine.lookInto([files.path]))[0]);
-    return { identity, disk: await engine.volumeDisk(), directory };
-  }
-
-  /** The directory that the task would get, also in a volume that the Engine has yet to create. */
-  async #directoryFor(task: Task, name: string): Promise<Directory | undefined> {
-    const { engine } = this.#components;
-    if (isBoundPath(name) || (await engine.inspectVolume(name)) !== undefined)
-      return (await this.#sightingOf(name)).directory;
+  #directoryFor(task: Task, name: string): Promise<Directory | undefined> {
     const mount = task.spec.containerSpec.mounts?.find(
       (each) => directoryNameOf(task, this.#node, each) === name,
     );
     const device = boundDeviceOf(mount?.volumeOptions?.driverConfig?.options);
-    if (device !== undefined) return (await engine.lookInto([device]))[0];
-    return { storage: "absent", identity: "", mountPoint: "" };
-  }
-
-  #asSeen(name: string, { isBound }: VolumePath, found?: Directory): Directory | undefined {
-    // The Engine's own directory is absent only for a daemon that cannot see it.
-    if (!isBound && (found?.storage === "shared" || found?.storage === "absent")) return undefined;
-    if (found?.hasFiles !== true) return found;
-    const isFilling = [...this.#filling.values()].some((names) => names.includes(name));
-    const isOfImage = isFilling || this.#fromImages.get(name) === stateOf(found);
-    return isOfImage ? { ...found, hasFiles: false } : found;
-  }
-
-  async #noteImageFiles(names: readonly string[]): Promise<void> {
-    const { engine } = this.#components;
-    for (const name of names) {
-      const { files } = (await engine.inspectVolume(name)) ?? {};
-      const [found] = await engine.lookInto(files === undefined ? [] : [files.path]);
-      if (
-        found?.hasFiles !== true ||
-        this.#records.some((it) => it.volume === name && this.#isWritten(it))
-      )
-        continue;
-      this.#fromImages.set(name, stateOf(found));
-      this.#file.markDirty();
-    }
-    await this.#file.idle();
+    return this.#sightings.forContainer(name, device);
   }
 
   #volumesOf(task: Task, { isWritten = false } = {}): readonly string[] {
     return (task.spec.containerSpec.mounts ?? [])
       .filter((mount) => isLocalVolume(mount) && !(isWritten && mount.readOnly === true))
       .flatMap((mount) => directoryNameOf(task, this.#node, mount) ?? []);
+  }
+
+  #hasWriter(name: string): boolean {
+    return this.#records.some((record) => record.volume === name && this.#isWritten(record));
   }
 
   #isWritten({ writers }: CopyRecord): boolean {
@@ -335,8 +307,4 @@ export class CopyRecorder {
         this.#written.delete(generation);
     this.#file.markDirty();
   }
-}
-
-function stateOf({ identity, changedAtMs }: Directory): string {
-  return `${identity} ${changedAtMs}`;
 }
