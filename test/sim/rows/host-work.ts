@@ -88,7 +88,7 @@ export const HOST_WORK: Actions = {
   "reinstall-create": onHost("rejoin", 1, mayReinstall, (site, host) =>
     reinstall(site, host, () => host.createVolume()),
   ),
-  rebuild: { weight: 1, topic: "rejoin", isPossible: mayRebuild, run: rebuild },
+  rebuild: { weight: 1, topic: "rejoin", isPossible: allRun, run: rebuild },
 };
 
 function isRunning(_: Site, host: SiteHost): boolean {
@@ -106,11 +106,6 @@ function isWorker(site: Site, host: SiteHost): boolean {
 
 function mayReinstall(site: Site, host: SiteHost): boolean {
   return isWorker(site, host) && isMounted(site, host);
-}
-
-/** Only the managers know of the rows on a reinstalled host's disk, so the operator mounts it first. */
-function mayRebuild(site: Site): boolean {
-  return site.hasDeadNode ? isWhole(site) : allRun(site);
 }
 
 function isMounted(_: Site, { unmounted }: SiteHost): boolean {
@@ -158,7 +153,9 @@ function replaceDisk(site: Site, host: SiteHost, disk = host.emptyDisk): void {
 }
 
 function revertState(site: Site, host: SiteHost): void {
-  site.writes.rewind();
+  if (host.snapshot?.disk.rows.size === 0) site.loseRecord(host);
+  if (host === site.manager) site.rewindStore();
+  else site.writes.rewind();
   host.snapshot?.putStateBack();
 }
 
@@ -183,7 +180,7 @@ async function backUp(site: Site): Promise<void> {
 function restore(site: Site): Promise<void> {
   const { node } = site.manager;
   return whileOff(site, site.manager, async () => {
-    site.writes.rewind();
+    site.rewindStore();
     restoreFiles(node, () => site.backup?.());
     removeState(site.manager, [...CONTENT, COPY_RECORDS_FILE]);
     node.powerOn();
@@ -213,6 +210,7 @@ function reset(site: Site, host: SiteHost): Promise<void> {
 async function reinstall(site: Site, host: SiteHost, prepare: () => void): Promise<void> {
   site.discardSaves();
   await whileOff(site, host, () => {
+    site.loseRecord(host);
     host.reinstall();
     removeState(host, []);
     prepare();
@@ -225,7 +223,7 @@ async function rebuild(site: Site): Promise<void> {
   const { cluster, random, hosts, manager } = site;
   await Promise.all(hosts.map((host) => reset(site, host)));
   site.areAllManagers = false;
-  site.writes.rewind();
+  site.rewindStore();
   const AdvertiseAddr = manager.node.host.address;
   await site.ask("POST", "/swarm/init", { ListenAddr: LISTEN_ADDR, AdvertiseAddr });
   await choosePolicy(site);

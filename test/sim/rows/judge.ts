@@ -38,6 +38,7 @@ function noteStart(site: Site, host: SiteHost, program: Program): void {
     site.emptyStarts.set(program, problem);
   }
   const row = { isOfAddedReplica: false };
+  host.lacksRecord = false;
   host.rows.add(row);
   site.writes.add(row, replica, host);
 }

@@ -53,7 +53,7 @@ async function force(site: Site, host: SiteHost): Promise<void> {
   site.discardSaves();
   site.areAllManagers = false;
   site.manager = host;
-  site.writes.rewind();
+  site.rewindStore();
   await site.ask("POST", "/swarm/init", { ListenAddr: LISTEN_ADDR, ForceNewCluster: true });
 }
 
@@ -67,7 +67,7 @@ function hasCopy({ manager, areAllManagers }: Site): boolean {
 function repair(site: Site): Promise<void> {
   const { node } = site.manager;
   return whileOff(site, site.manager, async () => {
-    site.writes.rewind();
+    site.rewindStore();
     node.powerOn();
     node.daemon?.kill();
     node.host.disk.filesAt(DATA_DIR).rm(storeFile(storeDirectory(DATA_DIR)), {});

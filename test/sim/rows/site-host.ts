@@ -29,6 +29,8 @@ export class SiteHost {
   snapshot: { readonly putStateBack: () => void; readonly disk: DataDisk } | undefined;
   /** The rows in the last archive of its volume. */
   archive: ReadonlySet<Row> | undefined;
+  /** The host has lost its record of the rows on its disk, and no database has started there since. */
+  lacksRecord = false;
   isBound = false;
   /** The content of the mount point itself, which the disk hides. */
   #below: DataDisk | undefined;

@@ -36,6 +36,7 @@ export class Site {
   /** Programs on a copy that the user has given up. Their last rows are given up with it. */
   readonly abandoned = new WeakSet<Program>();
   readonly writes = new Writes();
+  #hasRewoundStore = false;
   /** The programs of the present step that `weft why` has to report, each with its description. */
   readonly emptyStarts = new Map<Program, string>();
 
@@ -95,6 +96,18 @@ export class Site {
 
   giveUp(isGivenUp: (row: Row) => boolean): void {
     for (const row of this.owed) if (isGivenUp(row)) this.owed.delete(row);
+  }
+
+  /** Rows leave no trace if both their host's record and the managers' newest state are lost. */
+  rewindStore(): void {
+    this.writes.rewind();
+    this.#hasRewoundStore = true;
+    for (const host of this.hosts) if (host.lacksRecord) this.giveUpCopy(host);
+  }
+
+  loseRecord(host: SiteHost): void {
+    host.lacksRecord = true;
+    if (this.#hasRewoundStore && this.writes.isRewound) this.giveUpCopy(host);
   }
 
   /** The user destroys these rows of the host. A removed service begins afresh after that. */
