@@ -82,7 +82,10 @@ function unclaimedCopy(volume: string, node: Node, state: Copy["state"]): Copy {
   return { volume, place: locationOf(node), node, state, claims: [], leftBy: [] };
 }
 
-/** Whether a user has deleted or excluded each of the replica's filled copies, and one allowed node has a user's files for all. */
+/**
+ * Whether a user has deleted or excluded each of the replica's filled copies, and exactly one allowed node has a user's files
+ * for all. With two such nodes, only the user knows which files are the newer ones.
+ */
 export function isSentToUsersCopy(snapshot: Snapshot, task: Task): boolean {
   const nodes = snapshot.list("node");
   const filled = claimsMadeBy(task).flatMap((claim) => {
@@ -97,7 +100,7 @@ export function isSentToUsersCopy(snapshot: Snapshot, task: Task): boolean {
     filled.every(({ volume }) =>
       copiesOf(snapshot, volume).some((copy) => copy.node === node && isUsersCopy(copy)),
     );
-  return nodes.some((node) => isAllowed(task, node) && hasAll(node));
+  return nodes.filter((node) => isAllowed(task, node) && hasAll(node)).length === 1;
 }
 
 /** The nodes on which the task's slot has written, whether the task may run there or not. */

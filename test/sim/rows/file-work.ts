@@ -37,18 +37,7 @@ export const FILE_WORK: Actions = {
     }),
   ),
   /** Copies the stopped database's files to this host, and deletes the old volume. */
-  "move-by-hand": onHost(
-    "files",
-    1.5,
-    (site, host) => sourceFor(site, host) !== undefined,
-    async (site, host) => {
-      const source = sourceFor(site, host) ?? host;
-      await whileStopped(site, source, async () => {
-        await unpack(site, host, source.rows, () => site.writes.move(source, host));
-        await type(site, source, () => removeVolume(source));
-      });
-    },
-  ),
+  "move-by-hand": onHost("files", 1.5, mayMoveByHand, moveByHand),
   /** A copy for a test, which the operator then leaves lying. */
   "stray-copy": onHost(
     "files",
@@ -82,6 +71,27 @@ function sourceFor(site: Site, host: SiteHost): SiteHost | undefined {
   const isFree = host.rows.size === 0 && host.unmounted === undefined && site.takesTasks(host);
   if (!isFree || host.isBound || site.setting.mode === "global") return undefined;
   return site.hosts.find((each) => isWholeHome(site, each));
+}
+
+function hasSecondCopy({ hosts }: Site): boolean {
+  return hosts.filter(({ rows }) => rows.size > 0).length > 1;
+}
+
+/** With `leave`, a task takes any copy that a user has made. So that operator leaves none lying. */
+function mayMoveByHand(site: Site, host: SiteHost): boolean {
+  const isSafe = site.setting.policy === "stay" || !hasSecondCopy(site);
+  return isSafe && sourceFor(site, host) !== undefined;
+}
+
+async function moveByHand(site: Site, host: SiteHost): Promise<void> {
+  const { writes } = site;
+  const [source = host, isAmbiguous] = [sourceFor(site, host), hasSecondCopy(site)];
+  await whileStopped(site, source, async () => {
+    await unpack(site, host, source.rows, () => writes.move(source, host));
+    await type(site, source, () => removeVolume(source));
+    // Weft cannot tell which of two copies the operator means, so it may wait.
+    if (isAmbiguous) for (const replica of writes.replicasAt(host)) writes.homes.delete(replica);
+  });
 }
 
 async function whileStopped(site: Site, host: SiteHost, work: () => Promise<void>): Promise<void> {
