@@ -103,7 +103,7 @@ export async function choiceOfDeploy(
   // No write follows the CLI's lookup. It must not count for somebody's `docker service scale`.
   context.lookups.take(name);
   if (digest !== undefined) return undefined;
-  const path = `/images/${encodeURIComponent(name)}/json`;
+  const path = `/images/${encodeURIComponent(imageByName(name))}/json`;
   const here = await context.engine.askIfRunning("GET", path, signal);
   return choiceAfter(lookupWith(here, true), stored, spec);
 }
