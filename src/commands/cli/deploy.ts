@@ -86,9 +86,9 @@ export const deployCommand: Command = {
       );
     const options = readOptions(OPTIONS, { words: flags, env: process.env });
     const limitMs = limitOf(options.wait);
-    await requireDockerCli();
     const input = options.file.includes("-") ? await text(process.stdin) : "";
     const environment = await dockerEnvironment(options.host);
+    await requireDockerCli(environment);
     print([`Cluster: ${await clusterName(options.host)}`]);
     const ending = new Ending();
     const workplace = { environment, directory: privateDirectory(), signal: ending.signal };
@@ -126,8 +126,8 @@ class Ending {
   }
 }
 
-async function requireDockerCli(): Promise<void> {
-  await runProgram("docker", ["--version"], { deadlineMs: VERSION_MS_MAX }).catch(
+async function requireDockerCli(environment: NodeJS.ProcessEnv): Promise<void> {
+  await runProgram("docker", ["--version"], { environment, deadlineMs: VERSION_MS_MAX }).catch(
     (error: unknown) => {
       throw error instanceof CannotRunError ? new SystemError(MISSING_CLI) : error;
     },

@@ -14,7 +14,12 @@ const INSTALL =
 
 /** The plugin of Docker's CLI, and the same program on its own. */
 const PROGRAMS = [["docker", "compose"], ["docker-compose"]] as const;
-export type ComposeProgram = (typeof PROGRAMS)[number];
+
+export interface ComposeProgram {
+  readonly command: (typeof PROGRAMS)[number];
+  /** Older CLIs and versions of Compose ask the daemon at each start. With a context over SSH, that costs a login. */
+  readonly environment: NodeJS.ProcessEnv;
+}
 
 /** Without -f, Compose looks for these in the working directory and above it. */
 const DEFAULT_FILES = ["compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml"];
@@ -28,29 +33,36 @@ export interface ComposeOptions {
   readonly "project-directory": string | undefined;
 }
 
-export async function findCompose(): Promise<ComposeProgram> {
+export async function findCompose(environment = process.env): Promise<ComposeProgram> {
   let problem = "Docker Compose is not installed";
   for (const program of PROGRAMS) {
     const [name, ...words] = program;
-    const version = await outputOf(name, [...words, "version", "--short"]);
+    const version = await outputOf(name, [...words, "version", "--short"], environment);
     if (version === undefined) continue;
     // Some builds call themselves "dev".
-    if (!version.startsWith("1.")) return program;
+    if (!version.startsWith("1.")) return { command: program, environment };
     problem = `'${program.join(" ")}' is version ${version}, which cannot read today's Compose files`;
   }
   throw new SystemError(`${problem}. ${INSTALL}`);
 }
 
 /** Without a CLI on this host, the stack has to suit the oldest one. */
-export async function dockerCliVersion(): Promise<number> {
-  const version = (await outputOf("docker", ["--version"])) ?? "";
+export async function dockerCliVersion(environment: NodeJS.ProcessEnv): Promise<number> {
+  const version = (await outputOf("docker", ["--version"], environment)) ?? "";
   return Number(/^Docker version (\d+)\./.exec(version)?.[1] ?? OLDEST_CLI);
 }
 
 /** Undefined if the program is missing or fails. */
-async function outputOf(program: string, args: readonly string[]): Promise<string | undefined> {
+async function outputOf(
+  program: string,
+  args: readonly string[],
+  environment: NodeJS.ProcessEnv,
+): Promise<string | undefined> {
   try {
-    const { status, stdout } = await runProgram(program, args, { deadlineMs: DEADLINE_MS });
+    const { status, stdout } = await runProgram(program, args, {
+      environment,
+      deadlineMs: DEADLINE_MS,
+    });
     return status === 0 ? stdout.trim() : undefined;
   } catch (error) {
     if (error instanceof CannotRunError) return undefined;
@@ -65,7 +77,7 @@ export function projectFlags(options: ComposeOptions): readonly string[] {
 
 /** `input`: the file `-`. `warnings`: Compose's own, as for an unset variable. */
 export async function readProject(
-  [name, ...words]: ComposeProgram,
+  { command: [name, ...words], environment }: ComposeProgram,
   options: ComposeOptions,
   input: string,
   {
@@ -75,6 +87,7 @@ export async function readProject(
 ): Promise<{ readonly project: Json; readonly warnings: string }> {
   const args = [...words, ...projectFlags(options), "config", "--format", "json", ...flags];
   const { status, stdout, stderr } = await runProgram(name, args, {
+    environment,
     ...init,
     input,
     deadlineMs: DEADLINE_MS,
@@ -100,7 +113,7 @@ export async function readAsTyped(
     "env-file": options["env-file"].map(absolute),
     "project-directory": options["project-directory"] && directory,
   };
-  const environment = { ...process.env, PWD: pwd };
+  const environment = { ...program.environment, PWD: pwd };
   const init = { flags: ["--no-path-resolution"], environment, directory };
   return (await readProject(program, moved, input, init)).project;
 }

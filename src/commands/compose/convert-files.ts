@@ -40,7 +40,7 @@ export async function convertFiles(init: FilesInit): Promise<ConvertedFiles> {
   const { compose, options, input } = init;
   const [{ project, warnings }, cliVersion] = await Promise.all([
     readProject(compose, options, input),
-    dockerCliVersion(),
+    dockerCliVersion(compose.environment),
   ]);
   const stackName = options.stack ?? stringOf(project["name"]) ?? "";
   const own = withProjectFiles(

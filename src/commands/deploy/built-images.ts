@@ -65,13 +65,14 @@ export interface Build {
 
 /** Compose prints its progress on standard error. */
 export async function buildImages(
-  { compose: [program, ...words], options, input, images }: Build,
+  { compose, options, input, images }: Build,
   { environment, signal }: Workplace,
 ): Promise<void> {
   // These two settings of the user's machine would build for another processor, or on another Engine.
   const { DOCKER_DEFAULT_PLATFORM: _, ...kept } = environment;
   // An attestation has the build's time, and so gives a cached image a new ID.
   const env = { ...kept, BUILDX_BUILDER: "default", BUILDX_NO_DEFAULT_ATTESTATIONS: "1" };
+  const [program, ...words] = compose.command;
   const child = spawn(program, [...words, ...projectFlags(options), "build"], {
     env,
     signal,

@@ -69,7 +69,7 @@ async function run(
   });
   const args = [
     ...["stack", "deploy", "--with-registry-auth", ...flags],
-    ...((await dockerCliVersion()) >= FIRST_CLI_WITH_DETACH ? ["--detach=true"] : []),
+    ...((await dockerCliVersion(environment)) >= FIRST_CLI_WITH_DETACH ? ["--detach=true"] : []),
     ...files.map((file) => `--compose-file=${file}`),
     ...["--", name],
   ];

@@ -46,7 +46,7 @@ const STACK_VERSION = /^(?:version|[ {]{0,4}"version"):[ "']{1,9}3/m;
 export async function readSource(init: SourceInit): Promise<Source> {
   const asItIs = await readStackFile(init);
   if (typeof asItIs === "object") return asItIs;
-  const compose = await findCompose().catch((error: unknown) => {
+  const compose = await findCompose(init.workplace.environment).catch((error: unknown) => {
     throw asItIs === undefined ? error : new SystemError(`${asItIs}\n${messageOf(error)}`);
   });
   if (asItIs !== undefined) init.warn(`${asItIs}\nThe file is read as a Compose file.\n`);

@@ -149,9 +149,12 @@ export function deployCases(swarmOf: () => Swarm): void {
       const follower = await laptop.spawn("exec weft logs notes_worker --follow --tail 1");
       const count = () => follower.output().split("worker is up").length - 1;
       await until(() => count() === 1, { what: "the last line", ...WAIT });
+      const logins = laptop.logins(swarm.manager);
       const printed = await succeeds("echo ENV VERSION=2 >> Dockerfile; weft deploy", {
         cli: "debian",
       });
+      // This CLI asks the daemon at each of its starts.
+      assert.equal(laptop.logins(swarm.manager) - logins, 1);
       assert.match(printed, /notes_web +change .*image.*\n +notes_worker +change .*image/);
       await until(() => count() === 2, { what: "the new task's line", ...WAIT });
       await follower.end();
