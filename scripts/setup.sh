@@ -48,7 +48,7 @@ slow="sshd:openssh-server ssh:openssh-client ansible-playbook:ansible prometheus
   caddy:caddy"
 soak="pg_ctlcluster:postgresql restic:restic"
 programs="pg_ctlcluster:postgresql etcdctl:etcd-client redis-server:redis-server mosquitto:mosquitto
-  mosquitto_pub:mosquitto-clients memcached:memcached beanstalkd:beanstalkd"
+  mosquitto_pub:mosquitto-clients memcached:memcached beanstalkd:beanstalkd bindfs:bindfs"
 machines="qemu-system-x86_64:qemu-system-x86 mmdebstrap:mmdebstrap mkfs.ext4:e2fsprogs ssh:openssh-client faketime:faketime"
 kernels="qemu-system-x86_64:qemu-system-x86 mmdebstrap:mmdebstrap modprobe:kmod cpio:cpio xz:xz-utils"
 release="slirp4netns:slirp4netns original-awk:original-awk rpmbuild:rpm $soak $machines $kernels"

@@ -30,17 +30,6 @@ test("a rolling update gets ten seconds for each task, but its outage gets them 
   assert.equal(faults(played({ turns: 2, tookMs: 25_100, outageMs: 12_100 })).length, 2);
 });
 
-test("only the writer's ten seconds begin after Weft's wait for a crashed node", () => {
-  const faultsAfter = (program: string, name: string, ms: number) => {
-    const side = (tookMs: number) => [{ ...played({ name, tookMs, outageMs: tookMs }), program }];
-    return faultsOf({ ...CASE, program }, { weft: side(ms), swarm: side(19_000) }).length;
-  };
-  assert.equal(faultsAfter("writer", "crash", 40_000), 0);
-  assert.equal(faultsAfter("writer", "crash", 40_100), 2);
-  assert.equal(faultsAfter("writer", "drain", 29_100), 2);
-  assert.equal(faultsAfter("etcd", "crash", 29_100), 2);
-});
-
 test("harm is a fault unless Swarm does harm of the same kind", () => {
   const weft = played({}, { "dead members": 1, "lost keys": 9 });
   assert.deepEqual(faults(weft, played({}, { "lost keys": 7 })), [

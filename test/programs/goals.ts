@@ -41,6 +41,11 @@ export const updated: Goal = (view) => {
   return view.containers.some(({ id }) => old.includes(id)) ? "an old task runs" : whole(view);
 };
 
+export const untouched: Goal = (view) => {
+  const ids = view.containers.map(({ id }) => id);
+  return view.before.every(({ id }) => ids.includes(id)) ? whole(view) : "a task was replaced";
+};
+
 export const stopped: Goal = ({ containers }) =>
   containers.length === 0 ? undefined : `${containers.length} tasks run`;
 

@@ -2,11 +2,6 @@
 import type { Case, Outcome, StepOutcome } from "./outcome.ts";
 
 const LATER_MS_MAX = 10_000;
-/**
- * Weft may depart further from Swarm to save data. It waits for a silent node whose task has a writable mount,
- * so that a short outage starts no second writer. The ten seconds begin after that wait.
- */
-const WAIT_FOR_DATA = { program: "writer", step: "crash", ms: 30_000 };
 
 export interface Sides {
   readonly weft: readonly Outcome[];
@@ -27,7 +22,7 @@ export function faultsOf(wanted: Case, sides: Sides): readonly string[] {
     ...weft.steps.flatMap((own) =>
       swarm.steps
         .filter(({ name }) => name === own.name)
-        .flatMap((other) => stepFaults(wanted, own, other)),
+        .flatMap((other) => stepFaults(own, other)),
     ),
   ];
 }
@@ -50,17 +45,15 @@ function outcomeOf(wanted: Case, side: readonly Outcome[]): Outcome {
   return found ?? { ...wanted, kind: "not set", reason: "it has no result" };
 }
 
-function stepFaults({ program }: Case, weft: StepOutcome, swarm: StepOutcome): readonly string[] {
+function stepFaults(weft: StepOutcome, swarm: StepOutcome): readonly string[] {
   const { name, missing, tookMs, outageMs, turns } = weft;
   if (missing !== undefined)
     return [`"${name}" is unfinished after ${seconds(tookMs)}: ${missing}`];
-  const waitMs =
-    program === WAIT_FOR_DATA.program && name === WAIT_FOR_DATA.step ? WAIT_FOR_DATA.ms : 0;
   const faults: string[] = [];
   // Each stop of a rolling update may be later. The clients' outage gets no such allowance.
-  if (tookMs > Math.max(swarm.tookMs, waitMs) + turns * LATER_MS_MAX)
+  if (tookMs > swarm.tookMs + turns * LATER_MS_MAX)
     faults.push(`"${name}" takes ${seconds(tookMs)}, and ${seconds(swarm.tookMs)} on Swarm`);
-  if (outageMs > Math.max(swarm.outageMs, waitMs) + LATER_MS_MAX)
+  if (outageMs > swarm.outageMs + LATER_MS_MAX)
     faults.push(
       `"${name}" has an outage of ${seconds(outageMs)}, and ${seconds(swarm.outageMs)} on Swarm`,
     );

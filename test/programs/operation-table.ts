@@ -1,8 +1,10 @@
 /** The operations. Each step happens once for all programs. */
 import assert from "node:assert/strict";
+import { setTimeout as pause } from "node:timers/promises";
 import { runOk } from "../../src/lab/process.ts";
+import { whilePaused } from "../support/half-dead.ts";
 import type { Deployment } from "./deployment.ts";
-import { anyState, type Goal, movedAway, stopped, updated, whole } from "./goals.ts";
+import { anyState, type Goal, movedAway, stopped, untouched, updated, whole } from "./goals.ts";
 import type { Stage } from "./stage.ts";
 
 export interface Operation {
@@ -20,6 +22,14 @@ export interface Step {
   readonly isRolling?: true;
 }
 
+const PAUSE_MS = 8_000;
+
+const RETURN: readonly Step[] = [
+  { name: "boot", act: ({ target }) => target.restart(), goal: whole, watchMs: 30_000 },
+  // A boot leaves the host without its shared mount.
+  { name: "mount", act: (stage) => stage.mountShared(stage.target), goal: whole },
+];
+
 export const OPERATIONS: readonly Operation[] = [
   { name: "update", steps: [{ name: "deploy", act: deploy, goal: updated, isRolling: true }] },
   { name: "kill", steps: [{ name: "kill", act: killTasks, goal: whole }] },
@@ -30,6 +40,7 @@ export const OPERATIONS: readonly Operation[] = [
       { name: "back", act: scaleBy(1), goal: whole },
     ],
   },
+  { name: "pause", steps: [{ name: "pause", act: pauseHost, goal: untouched, watchMs: 30_000 }] },
   {
     name: "broken-path",
     steps: [
@@ -49,13 +60,12 @@ export const OPERATIONS: readonly Operation[] = [
     ],
   },
   {
+    name: "shutdown",
+    steps: [{ name: "power off", act: powerOff, goal: movedAway, watchMs: 40_000 }, ...RETURN],
+  },
+  {
     name: "dead-host",
-    steps: [
-      { name: "crash", act: crash, goal: movedAway, watchMs: 40_000 },
-      { name: "boot", act: ({ target }) => target.restart(), goal: whole, watchMs: 30_000 },
-      // A boot leaves the host without its shared mount.
-      { name: "mount", act: (stage) => stage.mountShared(stage.target), goal: whole },
-    ],
+    steps: [{ name: "crash", act: crash, goal: movedAway, watchMs: 40_000 }, ...RETURN],
   },
 ];
 
@@ -97,6 +107,16 @@ async function restorePath({ lab }: Stage): Promise<void> {
 async function drain(stage: Stage): Promise<void> {
   await stage.setAvailability(stage.spare, "active");
   await stage.setAvailability(stage.target, "drain");
+}
+
+async function pauseHost(stage: Stage): Promise<void> {
+  await stage.setAvailability(stage.spare, "active");
+  await whilePaused(stage.target, () => pause(PAUSE_MS));
+}
+
+async function powerOff(stage: Stage): Promise<void> {
+  await stage.setAvailability(stage.spare, "active");
+  await stage.powerOff(stage.target);
 }
 
 async function crash(stage: Stage): Promise<void> {

@@ -9,8 +9,10 @@ import type { Lab } from "../../src/lab/lab.ts";
 import { TIED } from "../../src/lab/namespaces.ts";
 import { Service } from "../../src/lab/process.ts";
 import { until } from "../../src/lab/until.ts";
+import { BY_SYSTEMD } from "../soak/cluster.ts";
+import { shutDown } from "../soak/operator/hosts.ts";
 import { get } from "../support/get.ts";
-import type { NodeJson, TaskJson } from "../support/swarm.ts";
+import { type NodeJson, type TaskJson, weft } from "../support/swarm.ts";
 import { type Program, SHARED_MOUNT, SUBNET_PREFIX } from "./program.ts";
 
 export const NETWORK = "programs";
@@ -85,6 +87,10 @@ export class Stage implements AsyncDisposable {
     for (const host of lab.hosts.slice(1))
       await this.docker(["swarm", "join", "--token", token, `${leader.ip}:2377`], {}, host);
     await until(() => this.areNodesReady(), { what: "the nodes to be ready" });
+    if (this.#orchestrator.kind === "weft") {
+      const { code, stderr } = await weft(leader, "volume", "policy", "stay");
+      assert.equal(code, 0, stderr);
+    }
     await this.docker([
       "network",
       "create",
@@ -125,8 +131,18 @@ export class Stage implements AsyncDisposable {
     await this.docker(["node", "update", "--availability", availability, host.name]);
   }
 
+  /** The mount is FUSE, as those of GlusterFS and sshfs are, so Weft can see that it is shared. */
   async mountShared(host: Host): Promise<void> {
-    await host.execOk(["mount", "--mkdir", "--bind", this.#shared, SHARED_MOUNT]);
+    await host.execOk(["mkdir", "-p", SHARED_MOUNT]);
+    // Without a cache, each host sees the others' writes at once.
+    const uncached = ["-o", "attr_timeout=0,entry_timeout=0"];
+    await host.execOk(["bindfs", ...uncached, this.#shared, SHARED_MOUNT]);
+  }
+
+  /** Stops the host's services in systemd's order, and turns it off. */
+  async powerOff(host: Host): Promise<void> {
+    await (this.#orchestrator.kind === "weft" ? shutDown(host) : host.stopEngine());
+    await host.crash();
   }
 
   async areNodesReady(): Promise<boolean> {
@@ -181,7 +197,7 @@ export class Stage implements AsyncDisposable {
     for (const archive of archives) await host.loadArchive(archive);
     await this.mountShared(host);
     if (this.#orchestrator.kind === "weft")
-      await host.startDaemon({ program: this.#orchestrator.program });
+      await host.startDaemon({ program: this.#orchestrator.program, env: BY_SYSTEMD });
   }
 
   #clientsID(): Promise<string> {
