@@ -10,6 +10,7 @@ import { renderIdle } from "./idle/table.ts";
 import { busyNotice, hardwareOf, type MachineReport } from "./machine.ts";
 import { summarizeManagers } from "./managers/table.ts";
 import type { Part } from "./options.ts";
+import { summarizeOverload } from "./overload/table.ts";
 import type { Report } from "./report.ts";
 import { summarizeScale } from "./scale/table.ts";
 import { summarizeSize } from "./size/table.ts";
@@ -27,6 +28,7 @@ export const PAGE_TABLES = {
   updates: ({ updates }) => updates && renderUpdates(updates),
   drains: ({ drains }) => drains && summarizeDrains(drains),
   failures: ({ failures }) => failures && summarizeFailures(failures),
+  overload: ({ overload }) => overload && summarizeOverload(overload),
   floating: ({ floating }) => floating && renderFloating(floating),
   https: ({ https }) => https && renderHttps(https),
   scale: ({ scale }) => scale && summarizeScale(scale),
