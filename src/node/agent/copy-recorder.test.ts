@@ -150,7 +150,7 @@ test("files that vanish under a failing task are lost", async (t) => {
 test("files that vanish while the Engine is away are lost", async (t) => {
   const { engine, facts, run, lines } = await written(t);
   await run(writer("t2"), () => {
-    facts.set("engineContact", { state: "silent" });
+    facts.set("engineContact", { state: "away" });
     engine.setFiles("data", false);
     facts.set("engineContact", { state: "answers" });
   });

@@ -146,8 +146,8 @@ export type Readiness =
   | "closed";
 
 export interface EngineContact {
-  /** `silent`: it answered before. */
-  readonly state: "unknown" | "answers" | "silent";
+  /** `away`: it has answered before, and does not now. */
+  readonly state: "unknown" | "answers" | "away";
   /** The cause, once the Engine has been away for longer than a restart takes. */
   readonly problem?: string;
 }

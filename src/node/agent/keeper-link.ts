@@ -133,7 +133,7 @@ export class KeeperLink implements Startable {
   /** Gives the keeper the Engine's networks and endpoints, which its file may lack. */
   async #restore(): Promise<void> {
     const { facts, keeper, engine } = this.#components;
-    if (facts.now.engineContact.state === "silent") return;
+    if (facts.now.engineContact.state === "away") return;
     const joined = (await keeper.status()).endpoints.filter(({ state }) => state === "joined");
     const known = new Set(joined.map(({ endpointID }) => endpointID));
     await keeper.restore(await engine.pluginRecords(known));

@@ -51,7 +51,7 @@ export class NodeDescriber implements Startable {
   /** The Engine has described itself, or is known to be away. */
   #isKnown = false;
   /** Part of the description while the Engine is away. */
-  #engineProblem: string | undefined;
+  #runtimeProblem: string | undefined;
   #timer: Timer | undefined;
   /** The datapath's count of events when the interfaces were read last, and the intervals since then. */
   #linkEvents: number | undefined;
@@ -122,7 +122,7 @@ export class NodeDescriber implements Startable {
       throw error;
     }
     this.#isKnown = true;
-    this.#engineProblem = undefined;
+    this.#runtimeProblem = undefined;
     this.#compare();
     this.#armEngineTimer(ENGINE_POLL_MS);
     this.#armPluginsTimer();
@@ -162,7 +162,7 @@ export class NodeDescriber implements Startable {
         log.warn("the container runtime does not describe itself", { error });
       });
     } else if (problem !== undefined) {
-      this.#engineProblem = problem;
+      this.#runtimeProblem = problem;
       this.#isKnown = true;
       this.#compare();
     }
@@ -200,7 +200,7 @@ export class NodeDescriber implements Startable {
       facts.now;
     const found = this.#interfaces();
     const { keepsContainers: _keeps, ...ofEngine } = engineDescription;
-    const runtimeProblem = this.#engineProblem;
+    const runtimeProblem = this.#runtimeProblem;
     const survivingTasks = runtimeProblem === undefined ? undefined : facts.now.surviving;
     const next: NodeDescription = {
       ...ofEngine,

@@ -22,7 +22,10 @@ import type { ContainerOptions } from "../../shared/cluster/tasks/container-labe
 import type { ContainerNames } from "../../shared/cluster/tasks/task-names.ts";
 import type { PluginRecords } from "../../shared/plugins/network-plugin.ts";
 
-/** A restarted Engine answers again within this time. After it, the node works on without the Engine. */
+/**
+ * A restarted Engine answers again within this time. If it is away for longer, the node goes down, and managers replace
+ * its tasks that do not survive with `live-restore`. The node still forwards published ports.
+ */
 export const ENGINE_AWAY_MS = 10_000;
 
 /**

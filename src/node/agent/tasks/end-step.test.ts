@@ -13,7 +13,7 @@ import {
 
 const SIGNAL: EndEvent = { kind: "stop signal", mustStop: false };
 const ACCEPTS: EndEvent = { kind: "Engine accepts a client" };
-const AWAY: EndEvent = { kind: "Engine is away" };
+const AWAY: EndEvent = { kind: "Engine away" };
 const STOP: EndEvent = { kind: "agent stops" };
 const UNHEALTHY: EndEvent = { kind: "agent stops", cause: "failed check" };
 const RESTART: EndEvent = { kind: "agent stops", cause: "restart" };
@@ -46,15 +46,15 @@ for (const [what, events, cause, record] of CAUSES) {
   });
 }
 
-const AT_REST: EndWorld = { isEngineStopping: false, isEngineLost: false, isSilent: false };
+const AT_REST: EndWorld = { isEngineStopping: false, isEngineAway: false, isSilent: false };
 const INTERRUPTIONS: readonly [string, readonly EndEvent[], Partial<EndWorld>, boolean][] = [
   ["its host shuts down", [{ kind: "host stops" }], {}, true],
   ["a stopping Engine signals it", [SIGNAL], { isEngineStopping: true }, true],
   ["a stopping Engine leaves it running", [], { isEngineStopping: true }, false],
   ["a user has stopped it before", [SIGNAL, ACCEPTS], { isEngineStopping: true }, false],
   ["the agent stops it", [STOP], { isSilent: true }, false],
-  ["it stops listening without an Engine", [], { isEngineLost: true, isSilent: true }, true],
-  ["it serves without an Engine", [], { isEngineLost: true }, false],
+  ["it stops listening without an Engine", [], { isEngineAway: true, isSilent: true }, true],
+  ["it serves without an Engine", [], { isEngineAway: true }, false],
 ];
 
 for (const [what, events, world, ends] of INTERRUPTIONS) {

@@ -33,7 +33,7 @@ export type EndEvent =
   | { readonly kind: "agent stops"; readonly cause?: "failed check" | "restart" | undefined }
   | { readonly kind: "stop signal"; readonly mustStop: boolean }
   | { readonly kind: "Engine accepts a client" }
-  | { readonly kind: "Engine is away" }
+  | { readonly kind: "Engine away" }
   | { readonly kind: "host stops" };
 
 /**
@@ -50,7 +50,7 @@ export function endStep(state: EndState, event: EndEvent): EndState {
         : { ...state, sender: "unknown" };
     case "Engine accepts a client":
       return state.sender === "unknown" ? { ...state, sender: "user" } : state;
-    case "Engine is away":
+    case "Engine away":
       return state.sender === "unknown" ? { ...state, sender: "Engine" } : state;
     case "host stops":
       return { ...state, isHostStopping: true };
@@ -87,14 +87,14 @@ export function causeOf(
 
 export interface EndWorld {
   readonly isEngineStopping: boolean;
-  /** The Engine does not answer, and has no `live-restore`. */
-  readonly isEngineLost: boolean;
+  /** Without `live-restore` only, because its tasks then end with it. */
+  readonly isEngineAway: boolean;
   /** The task has stopped listening. */
   readonly isSilent: boolean;
 }
 
 /** Whether a running task is about to end with its Engine or its host. A killed Engine sends no events. */
 export function endsWithEngineOrHost(state: EndState, world: EndWorld): boolean {
-  if (state.isHostStopping || (world.isEngineLost && world.isSilent)) return true;
+  if (state.isHostStopping || (world.isEngineAway && world.isSilent)) return true;
   return world.isEngineStopping && causeOf(state) === "interruption";
 }

@@ -10,7 +10,7 @@ import { SilentTasks } from "./silent-tasks.ts";
 
 it("finds a task that stopped serving as quickly on a busy host", async () => {
   const { clock, facts, silent, served, look } = checked();
-  facts.set("engineContact", { state: "silent" });
+  facts.set("engineContact", { state: "away" });
   await turn();
   look.tookMs = 200;
   clock.advance(100);
@@ -26,7 +26,7 @@ it("keeps a task without a listener while an Engine with live-restore is away", 
   const { facts, silent, served } = checked();
   served.clear();
   facts.set("engineDescription", { ...(await new FakeEngine().describe()), keepsContainers: true });
-  facts.set("engineContact", { state: "silent" });
+  facts.set("engineContact", { state: "away" });
   await turn();
   assert.deepEqual([...facts.now.silent], []);
   await silent.stop();
@@ -34,7 +34,7 @@ it("keeps a task without a listener while an Engine with live-restore is away", 
 
 it("marks serving tasks as silent for good when their host shuts down", async () => {
   const { clock, facts, silent } = checked();
-  facts.set("engineContact", { state: "silent" });
+  facts.set("engineContact", { state: "away" });
   silent.markSilent(() => true);
   await turn();
   facts.set("engineContact", { state: "answers" });

@@ -33,7 +33,7 @@ export class SilentTasks {
   readonly #components: SilentTasksComponents;
   #timer: Timer | undefined;
   /** The Engine does not answer, so all tasks are checked. */
-  #isEngineSilent = false;
+  #isEngineAway = false;
   /** Tasks whose container got a signal, with the time until which they are checked. */
   readonly #signalled = new Map<string, number>();
   /** The last signal of each task. */
@@ -65,9 +65,9 @@ export class SilentTasks {
   }
 
   #onEngineContact(): void {
-    const isSilent = this.#components.facts.now.engineContact.state === "silent";
-    const hasChanged = isSilent !== this.#isEngineSilent;
-    this.#isEngineSilent = isSilent;
+    const isAway = this.#components.facts.now.engineContact.state === "away";
+    const hasChanged = isAway !== this.#isEngineAway;
+    this.#isEngineAway = isAway;
     if (hasChanged) this.#begin();
   }
 
@@ -106,7 +106,7 @@ export class SilentTasks {
       const pid = local.status.containerStatus?.pid;
       if (pid === undefined || !isServing(local)) continue;
       running.add(id);
-      if (!this.#isEngineSilent && !this.#signalled.has(id)) continue;
+      if (!this.#isEngineAway && !this.#signalled.has(id)) continue;
       checked += 1;
       // One listening socket is enough: a task need not serve every port that its service publishes.
       const served = (await processes.sockets(pid).catch(() => undefined))?.served;
@@ -122,9 +122,9 @@ export class SilentTasks {
       if (hasSurvivedSignal || !running.has(taskID)) this.#signalled.delete(taskID);
     }
     // The Engine may answer again since the check began.
-    const isStillChecked = (id: string) => this.#isEngineSilent || this.#signalled.has(id);
+    const isStillChecked = (id: string) => this.#isEngineAway || this.#signalled.has(id);
     this.#set(new Set([...silent].filter(isStillChecked)));
-    if (!this.#isEngineSilent && this.#signalled.size === 0) {
+    if (!this.#isEngineAway && this.#signalled.size === 0) {
       this.#taskMs = Number.POSITIVE_INFINITY;
       return;
     }

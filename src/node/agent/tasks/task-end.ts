@@ -33,7 +33,7 @@ export class TaskEnd {
       this.#components.facts.now;
     return endsWithEngineOrHost(this.#state, {
       isEngineStopping,
-      isEngineLost: engineContact.state === "silent" && engineDescription?.keepsContainers !== true,
+      isEngineAway: engineContact.state === "away" && engineDescription?.keepsContainers !== true,
       isSilent: silent.has(this.#taskID),
     });
   }
@@ -51,7 +51,7 @@ export class TaskEnd {
   async findSender(): Promise<void> {
     const { facts, engineStop } = this.#components;
     if (this.#state.sender !== "unknown") return;
-    if (facts.now.engineContact.state !== "answers") this.feed({ kind: "Engine is away" });
+    if (facts.now.engineContact.state !== "answers") this.feed({ kind: "Engine away" });
     else if (!(await engineStop.isStopping())) this.feed({ kind: "Engine accepts a client" });
   }
 }

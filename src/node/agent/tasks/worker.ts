@@ -190,7 +190,7 @@ export class Worker implements Startable {
     const level = lastsMs === undefined ? "warn" : "debug";
     this.#log[level]("the container runtime does not answer", { error });
     const before = facts.now.engineContact;
-    const state = before.state === "unknown" ? "unknown" : "silent";
+    const state = before.state === "unknown" ? "unknown" : "away";
     // A new daemon has no session until it knows, and managers would give up the tasks that still run meanwhile.
     const isUrgent = state === "unknown" && facts.now.engineDescription?.keepsContainers === true;
     const mustReport = isUrgent || (lastsMs !== undefined && lastsMs >= ENGINE_AWAY_MS);

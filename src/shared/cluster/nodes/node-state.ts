@@ -44,13 +44,13 @@ export function nodeStateOf(node: StoredState | undefined): NodeState {
   if (state === "down" && reason === "left") return { kind: "left" };
   if (node.description === undefined)
     return { kind: "never connected", hasTimedOut: state === "down" };
-  const { runtimeProblem: engineProblem, survivingTasks } = node.description;
-  if (state === "down" && engineProblem !== undefined && message === engineProblem)
+  const { runtimeProblem, survivingTasks } = node.description;
+  if (state === "down" && runtimeProblem !== undefined && message === runtimeProblem)
     return { kind: "Engine away", ...defined({ survivingTasks }) };
   if (state === "down" || reason === "silentHost" || reason === "hung")
     return { kind: "unreachable", isHung: reason === "hung", isSuspected: state !== "down" };
   const known: WithoutSession =
-    engineProblem === undefined ? {} : { survivingTasks: survivingTasks ?? [] };
+    runtimeProblem === undefined ? {} : { survivingTasks: survivingTasks ?? [] };
   return lostTasks === undefined
     ? { kind: "reconnecting", ...known }
     : { kind: "daemon away", lostTasks, ...known };
