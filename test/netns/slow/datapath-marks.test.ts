@@ -1,6 +1,6 @@
 /**
  * The mark by which a reply returns to the node that forwarded its request. The task's host may have no route to the client,
- * or other programs that use marks. `ALL_NODES=1` tries every node number, which takes long.
+ * or other programs that use marks. mark-chains.test.ts computes the marks of all other node numbers.
  */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
@@ -14,13 +14,8 @@ const FAR_CLIENT = "203.0.113.9";
 const TASKS = [{ name: "b1", host: "h2", address: "10.255.0.10" }] as const;
 const PORT = 8080;
 const FILTERS = ["0", "1", "2"];
-const { ALL_NODES } = process.env;
 /** Each bit alone and all together, without the numbers of the two other hosts. */
-const NODE_NUMBERS = ALL_NODES
-  ? Array.from({ length: NODE_INDEX_MAX }, (_, at) => at + 1).filter(
-      (one) => one !== 2 && one !== 3,
-    )
-  : [1, ...Array.from({ length: NODE_INDEX_BITS - 2 }, (_, bit) => 4 << bit), NODE_INDEX_MAX];
+const NODE_NUMBERS = [1, ...Array.from({ length: NODE_INDEX_BITS - 2 }, (_, bit) => 4 << bit), NODE_INDEX_MAX];
 
 describe("a client of another node", { skip: whyNot() }, () => {
   let lab: Lab;
