@@ -1,4 +1,5 @@
 /** `weft compose convert` */
+import { devNull } from "node:os";
 import { text } from "node:stream/consumers";
 import { replaceFile } from "../../base/disk/files.ts";
 import { InvalidParameterError } from "../../base/errors.ts";
@@ -7,6 +8,7 @@ import { convertFiles } from "../compose/convert-files.ts";
 import { formatStack } from "../compose/escapes.ts";
 import { formatFindings } from "../compose/finding-text.ts";
 import type { Command } from "./command.ts";
+import { environmentFor } from "./connection/docker-cli.ts";
 import { addressOf, dockerSetting } from "./connection/docker-setting.ts";
 import { COMPOSE_OPTIONS } from "./options/compose-options.ts";
 import { type OptionTable, readOptions, splitWords } from "./options/options.ts";
@@ -51,13 +53,17 @@ export const composeCommand: Command = {
       throw new UsageError("expected 'weft compose convert'. Name files with -f");
     }
     const options = readOptions(OPTIONS, { words: flags, env: process.env });
-    const compose = await findCompose();
+    const isRemote = isClusterRemote();
+    // Older CLIs ask the daemon at each start, which would cost an SSH login each time.
+    const compose = await findCompose(
+      isRemote ? environmentFor({ socketPath: devNull }) : process.env,
+    );
     const input = options.file.includes("-") ? await text(process.stdin) : "";
     const { stack, files, findings, warnings } = await convertFiles({
       compose,
       options,
       input,
-      isRemote: isClusterRemote(),
+      isRemote,
     });
     process.stderr.write(warnings + formatFindings(findings));
     if (options.strict && findings.some(({ kind }) => kind === "unconverted")) {

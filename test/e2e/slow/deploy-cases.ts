@@ -209,7 +209,12 @@ export function deployCases(swarmOf: () => Swarm): void {
     });
 
     it("lets 'weft compose convert --strict' pass only the paths that reach the nodes", async () => {
-      assert.match(await succeeds("weft compose convert --strict"), /"file": ".*\/notes\/page"/);
+      const logins = laptop.logins(swarm.manager);
+      for (const cli of ["debian", "newest"] as const) {
+        const stack = await succeeds("weft compose convert --strict", { cli });
+        assert.match(stack, /"file": ".*\/notes\/page"/);
+      }
+      assert.equal(laptop.logins(swarm.manager), logins);
       for (const command of [
         "cd ..; weft compose convert -f notes/compose.yaml",
         "mkdir sub; cd sub; weft compose convert",

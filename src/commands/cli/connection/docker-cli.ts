@@ -8,7 +8,7 @@ export const MISSING_CLI =
 const REPLACED = /^DOCKER_(CONTEXT|TLS|TLS_VERIFY|CERT_PATH)$/;
 
 /** This process's environment, with which Docker's CLI and its plugins reach the link's daemon. */
-export function environmentFor({ socketPath }: DaemonLink): NodeJS.ProcessEnv {
+export function environmentFor({ socketPath }: Pick<DaemonLink, "socketPath">): NodeJS.ProcessEnv {
   const kept = Object.entries(process.env).filter(([name]) => !REPLACED.test(name));
   return { ...Object.fromEntries(kept), DOCKER_HOST: `unix://${socketPath}` };
 }
