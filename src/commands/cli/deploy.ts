@@ -13,7 +13,12 @@ import type {
 } from "../../daemon/api/weft/stacks/stack-answers.ts";
 import { someOf } from "../../manager/causes/words.ts";
 import { buildImages } from "../deploy/built-images.ts";
-import { addressLines, planLines, progressLines } from "../deploy/deploy-text.ts";
+import {
+  addressLines,
+  conversionWarning,
+  planLines,
+  progressLines,
+} from "../deploy/deploy-text.ts";
 import { ProgressView } from "../deploy/progress-view.ts";
 import { deployStack, type Workplace } from "../deploy/stack-deploy.ts";
 import { readSource, type Source } from "../deploy/stack-source.ts";
@@ -86,6 +91,9 @@ export const deployCommand: Command = {
       );
     const options = readOptions(OPTIONS, { words: flags, env: process.env });
     const limitMs = limitOf(options.wait);
+    // A reader such as `head` must not end the deploy, because the exit status is its verdict.
+    for (const output of [process.stdout, process.stderr])
+      output.removeAllListeners("error").on("error", () => {});
     const input = options.file.includes("-") ? await text(process.stdin) : "";
     const environment = await dockerEnvironment(options.host);
     await requireDockerCli(environment);
@@ -156,6 +164,7 @@ async function prepare(options: Options, input: string, workplace: Workplace): P
     `Stack: ${stack.name}`,
     ...planLines(plan.Services, options["dry-run"] ? stack.built : new Set()),
   ]);
+  if (source.isConverted) warn(conversionWarning(plan.Services));
   return source;
 }
 

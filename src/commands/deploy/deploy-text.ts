@@ -19,6 +19,19 @@ export function planLines(
   );
 }
 
+/** The converter gives these settings other defaults than `docker stack deploy` does. */
+const CONVERTED_DEFAULTS = new Set(["restart_policy", "healthcheck"]);
+
+/** For the plan of a converted file. The cluster does not record which command has deployed a service. */
+export function conversionWarning(services: readonly PlannedService[]): string {
+  if (!services.some(({ Fields = [] }) => Fields.some((field) => CONVERTED_DEFAULTS.has(field))))
+    return "";
+  return `Warning: the file is read as a Compose file. If 'docker stack deploy' has deployed it so far, its meaning changes:
+  Without a restart policy, a task that exits with 0 stays stopped. Templates in variables stay text. Health checks wait longer for a start.
+  'docker stack deploy' restores the old meaning.
+`;
+}
+
 function actionText({ Action, Fields = [] }: PlannedService): string {
   switch (Action) {
     case "create":

@@ -28,11 +28,13 @@ export interface SourceInit {
 export interface Source {
   readonly stack: Stack;
   readonly writes: Writes;
+  /** Whether the files were read as a Compose project. */
+  readonly isConverted: boolean;
   readonly build?: Build;
 }
 
-/** In YAML, or in the JSON that `weft compose convert` prints. */
-const STACK_VERSION = /^(?:version|[ {]{0,4}"version"):[ "']{1,9}3/m;
+/** In YAML, or in the JSON that `weft compose convert` prints. Editors on Windows begin a file with a byte order mark. */
+const STACK_VERSION = /^\uFEFF?(?:version|[ {]{0,4}"version"):[ "']{1,9}3/m;
 
 /**
  * A stack file goes to Docker's CLI as it is, and so means the same as in `docker stack deploy`. That is a file which
@@ -84,7 +86,9 @@ async function readStackFile({
   const own = bindSourcesIn(writes).find(
     (source) => !text.includes(source) && (source.startsWith(directory) || /(\.\.|~)\//.test(text)),
   );
-  return own === undefined ? { stack, writes } : `The nodes lack the path ${own}.`;
+  return own === undefined
+    ? { stack, writes, isConverted: false }
+    : `The nodes lack the path ${own}.`;
 }
 
 function textOf(file: string): Promise<string> {
@@ -137,6 +141,7 @@ async function readComposeProject(init: SourceInit & Pick<FilesInit, "compose">)
   return {
     stack,
     writes,
+    isConverted: true,
     ...(images.length > 0 && { build: { compose, options, input, images } }),
   };
 }

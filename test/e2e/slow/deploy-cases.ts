@@ -166,10 +166,13 @@ export function deployCases(swarmOf: () => Swarm): void {
       );
       assert.match(stdout, /notes_worker (is failing|has a warning)/);
       assert.equal(code, 1);
+      const unread = await run("set -o pipefail; weft deploy --wait 1s | true");
+      assert.match(unread.stderr, /Waiting:/);
+      assert.notEqual(unread.code, 0);
     });
 
     it("takes a stack file as Docker's CLI does, and prunes only when asked", async () => {
-      await laptop.write("notes/stack.yml", STACK_FILE);
+      await laptop.write("notes/stack.yml", `\uFEFF${STACK_FILE.replaceAll("\n", "\r\n")}`);
       await succeeds("docker stack deploy -c stack.yml notes", { cli: "debian" });
       const deploy = (flag: string) =>
         succeeds(`weft deploy -f stack.yml ${flag}`, { cli: "debian" });
@@ -188,6 +191,7 @@ export function deployCases(swarmOf: () => Swarm): void {
         const converted = await dryRun("    mem_limit: 64m\n", cli);
         assert.match(converted.stderr, /The file is read as a Compose file/);
         assert.match(converted.stdout, /notes_slots +change .*resources/);
+        assert.match(converted.stderr, /If 'docker stack deploy' has deployed it so far/);
         const failed = await dryRun("    secrets: [s]\nsecrets: { s: { external: true } }\n", cli);
         assert.match(failed.stderr, /^weft deploy: .*secret not found: s\n/);
       }
