@@ -132,6 +132,8 @@ it("is refused beside a node without WireGuard", async () => {
 it("weft why names the unencrypted networks only beside a public address", async () => {
   await create("shop_default");
   await create("fast", { encrypted: "false" });
+  // Two managers would get a remark of their own.
+  await addNode("n3", "10.0.0.3");
   await addNode("n2", "10.0.0.2");
   assert.equal(await remarks(), "");
   await addNode("n2", "203.0.113.2");

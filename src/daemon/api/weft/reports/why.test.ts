@@ -40,7 +40,10 @@ it("shows an unreachable manager as a problem, also if its node is ready", async
     const causes = Nodes.flatMap(({ ID, Causes }) => (ID === "m2" ? Causes : []));
     return causes.flatMap(({ Kind, Fix }) => (Kind === "manager" ? Fix : [])).join();
   };
-  assert.match(await fixesOf({ role: "manager", managerStatus }), /run 'weft repair'/);
+  assert.match(
+    await fixesOf({ role: "manager", managerStatus }),
+    /the load, the disk.*'docker info'/,
+  );
   assert.match(await fixesOf({ role: "manager", managerStatus, state: "down" }), /node demote m2/);
   assert.equal(await fixesOf({ role: "worker", managerStatus }), "");
   await api.backend.store.update((tx) => tx.delete("node", "m2"));
