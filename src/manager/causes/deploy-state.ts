@@ -24,8 +24,8 @@ import { waitedMs } from "./tasks/task-waits.ts";
  * Each write of a service resets its update's status. The status therefore belongs to the last deploy, however long ago
  * that has ended.
  *
- * - `failed`: only a user can help. The update is paused or rolled back, or the restart policy has given up. Or the
- *   tasks run as they were deployed, and a problem remains that time does not solve.
+ * - `failed`: only a user can help. The update is paused or rolled back, or the restart policy has given up. Or a
+ *   problem remains that time does not solve, and the tasks run as they were deployed or cannot start.
  * - `done`: the service runs as it was deployed, and has no problem.
  * - `pending`: anything else. A problem may pass, as that of a program that starts before its database.
  */
@@ -42,8 +42,10 @@ export function deployStateOf(
   const isRejected = isUnfinished(updateStatus) || rollbackOf(service) === "automatic";
   if (isRejected && !isUnderWay(updateStatus)) return "failed";
   const state = stateOfTasks(subjectOf(snapshot, service, nowMs));
+  const lasting = causes.filter(({ isLasting }) => isLasting);
+  if (lasting.some(({ kind }) => kind === "cannot-start")) return "failed";
   if (state !== "done" || causes.length === 0) return state;
-  return causes.some(({ isLasting }) => isLasting) ? "failed" : "pending";
+  return lasting.length > 0 ? "failed" : "pending";
 }
 
 function stateOfTasks(subject: Subject): DeployState {

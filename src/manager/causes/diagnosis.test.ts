@@ -15,6 +15,7 @@ import {
   type TaskInit,
 } from "../../shared/cluster/testing/factories.ts";
 import { createMemoryStore } from "../store/testing/memory-store.ts";
+import { deployStateOf } from "./deploy-state.ts";
 import { diagnoser } from "./diagnosis.ts";
 import { nodeCauses } from "./nodes/node-causes.ts";
 import { taskErrors } from "./task-errors.ts";
@@ -54,6 +55,7 @@ async function examine(
   const errorOf = taskErrors(snapshot, nowMs);
   return {
     ...diagnosis,
+    deploy: deployStateOf(snapshot, service, diagnosis, nowMs),
     problems: diagnosis.causes.map(({ problem }) => problem),
     fix: diagnosis.causes[0]?.fix ?? "",
     errorOf: (id: string) => errorOf(snapshot.get("task", id) as Task),
@@ -179,6 +181,21 @@ describe("tasks that end", () => {
     const { condition, problems, fix } = await examine(web({ replicas: 2 }), tasks);
     assert.deepEqual([condition, ...problems], ["failing", `the task cannot start: ${status.err}`]);
     assert.match(fix, /^Check the image's name/);
+  });
+
+  it("end a deploy's wait after three starts, if the image or its program is known to be missing", async () => {
+    const refused = "No such image: ngnix (manifest unknown)";
+    for (const [err, missing, inRow, state] of [
+      [refused, "image", 2, "failed"],
+      [refused, "image", 1, "pending"],
+      ["No such image: nginx (dial tcp: connection refused)", "image", 9, "pending"],
+      ["executable file not found in $PATH", "command", 2, "failed"],
+      ["bind source path does not exist: /srv", "mount", 9, "pending"],
+    ] as const) {
+      const status = { err, findings: { missing } };
+      const task = successor(inRow, { state: "rejected", status });
+      assert.equal((await examine(web(), [task])).deploy, state, `${err} ${inRow}`);
+    }
   });
 
   it("name the node's load before the image, if the pull has timed out", async () => {

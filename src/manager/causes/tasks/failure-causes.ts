@@ -14,6 +14,7 @@ import { isCanary, type Slot } from "../../orchestrator/slots/slots.ts";
 import { type Cause, cause } from "../cause.ts";
 import { isHarmful } from "../judgement.ts";
 import { concerning, merged, nodeOf, type Subject } from "../subject.ts";
+import { isHopeless } from "./start-fixes.ts";
 import { type Failure, failedCheck, failureOf, isEndedRun, outOfMemory } from "./task-failure.ts";
 
 /** A series of failures is over when a task has lived this long, and twice as long as the last one that failed. */
@@ -23,6 +24,9 @@ const RECOVERY_MS_MIN = 30_000;
 const WARM_UP_MS_MIN = 15_000;
 /** A start period may last for hours. After this time a failing check is reported nevertheless. */
 const WARM_UP_MS_MAX = 120_000;
+
+/** Another node may have the image, so a wait ends only after this many hopeless starts. */
+const HOPELESS_STARTS = 3;
 
 const CHECKED =
   "its output, limits, secrets, mounts and connections to other services show no known cause";
@@ -107,8 +111,11 @@ function causeOf(subject: Subject, group: readonly FailingSlot[]): Cause {
   const hasStarted = failure.kind !== "cannot-start";
   const isRoutine = !isFinal && isEndedRun(worst.tasks[0]);
   const isPassing = hasStarted && inRow === 1 && !isFinal && subject.running.length > 0;
+  const isLasting =
+    inRow >= HOPELESS_STARTS && subject.running.length === 0 && isHopeless(worst.tasks[0]);
   return cause({
     ...failure,
+    ...(isLasting && { isLasting }),
     severity: isPassing || isRoutine ? "warning" : "failing",
     ...(isRoutine ? { harm: "none" } : {}),
     problem: [

@@ -82,6 +82,17 @@ export function startFix(task: Task): Advice {
   return { fix: findings?.missing === undefined ? "" : MISSING_FIXES[findings.missing] };
 }
 
+/** The words of registries for an image that they lack or refuse. A registry that cannot be reached may return. */
+const REFUSED_IMAGE =
+  /not found|manifest unknown|does not exist|denied|unauthorized|no basic auth/i;
+
+/** Whether a further attempt meets the same error, because the image or its program is known to be missing. */
+export function isHopeless({ status: { err = "", findings } }: Task): boolean {
+  return (
+    findings?.missing === "command" || (findings?.missing === "image" && REFUSED_IMAGE.test(err))
+  );
+}
+
 export function logServerFix(task: Task): Advice {
   return advice`Start the log server, or correct its address. The host connects to it, so names of services do not work. To keep the logs on the node, run ${changed(task, "--log-driver", "local")}.`;
 }
