@@ -85,7 +85,8 @@ test("a forgotten copy on a dead node holds no task, and is not named again", as
   await cluster.store.update((tx) => forgetCopies(tx, "data", new Set(["n1"])));
   await cluster.settle();
   await cluster.changeNode("n1", { state: "ready" });
-  assert.deepEqual([claims(cluster), messages(cluster)], [["data app.1 n2"], []]);
+  assert.deepEqual(claims(cluster), ["data app.1 n2"]);
+  assert.deepEqual(messages(cluster), ["n1 did not answer for 30 s, so Weft replaced app.1"]);
 });
 
 for (const [what, leave] of Object.entries({
