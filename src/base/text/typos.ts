@@ -44,7 +44,8 @@ export function nearestName(name: string, choices: readonly string[]): string | 
     parts.some(
       (part) =>
         part.startsWith(word) ||
-        part.endsWith(word) ||
+        // Many words end like a short one: `admin` and `min`.
+        (word.length > 3 && part.endsWith(word)) ||
         isWithinTypos(word.length < 5 ? 0 : 1, part, word),
     );
   const ranked = choices.map((choice) => {

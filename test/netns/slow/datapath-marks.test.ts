@@ -15,7 +15,11 @@ const TASKS = [{ name: "b1", host: "h2", address: "10.255.0.10" }] as const;
 const PORT = 8080;
 const FILTERS = ["0", "1", "2"];
 /** Each bit alone and all together, without the numbers of the two other hosts. */
-const NODE_NUMBERS = [1, ...Array.from({ length: NODE_INDEX_BITS - 2 }, (_, bit) => 4 << bit), NODE_INDEX_MAX];
+const NODE_NUMBERS = [
+  1,
+  ...Array.from({ length: NODE_INDEX_BITS - 2 }, (_, bit) => 4 << bit),
+  NODE_INDEX_MAX,
+];
 
 describe("a client of another node", { skip: whyNot() }, () => {
   let lab: Lab;

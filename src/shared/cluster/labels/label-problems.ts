@@ -85,9 +85,20 @@ function containerProblem(container: Container, key: string): string | undefined
   return `unknown container label ${key}. ${labelAdvice(key, "container", CONTAINER_PREFIX)}`;
 }
 
+/** Other programs' words for the parts of labels. By spelling alone, `https` would lead to `hsts`, which binds browsers for a year. */
+const OWN_WORDS = new Map([
+  ["https", "tls"],
+  ["ssl", "tls"],
+  ["domain", "host"],
+  ["cron", "schedule"],
+  ["tz", "zone"],
+]);
+
 function labelAdvice(key: string, place: "service" | "container", prefix: string): string {
   const names = labelsOn(place).map(({ name }) => name.slice(prefix.length));
-  const nearest = nearestName(key.slice(prefix.length, KEY_LENGTH_MAX), names);
+  const parts = key.slice(prefix.length, KEY_LENGTH_MAX).split(".");
+  const typed = parts.map((part) => OWN_WORDS.get(part.toLowerCase()) ?? part).join(".");
+  const nearest = nearestName(typed, names);
   const question = nearest === undefined ? "" : `Did you mean ${prefix}${nearest}? `;
   return `${question}All labels are in reference/labels.md`;
 }

@@ -114,6 +114,12 @@ describe("a wrong label", () => {
     ["weft.tier", "1", /^unknown label weft\.tier\. All labels are in \S+$/],
     ["weft.host", "a.example", /^unknown label weft\.host\. Did you mean weft\.http\.host\? /],
     ["weft.hostname", "a.example", /mean weft\.http\.host\? /],
+    ["weft.http.https", "true", /mean weft\.http\.tls\? /],
+    ["weft.http.admin.https", "true", /mean weft\.http\.tls\? /],
+    ["weft.http.admin.hots", "a.example", /mean weft\.http\.\w+\? /],
+    ["weft.domain", "a.example", /mean weft\.http\.host\? /],
+    ["weft.cron", "@daily", /mean weft\.schedule\? /],
+    ["weft.schedule.tz", "UTC", /mean weft\.schedule\.zone\? /],
     ["weft.autoscale.max", "3", /mean weft\.scale\.max\? /],
     ["weft.hold.80", "true", /write weft\.hold$/],
   ] as const) {
