@@ -1,5 +1,6 @@
 /** What a move needs before its next phase. Pure. */
 
+import { isExpectedBack } from "../../shared/cluster/nodes/node-state.ts";
 import { type VolumeMove } from "../../shared/cluster/objects.ts";
 import { isInPhase, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { hasVolume } from "../../shared/cluster/volumes/local-volumes.ts";
@@ -39,6 +40,8 @@ export function* awaitedBy(snapshot: Snapshot, move: VolumeMove): Iterable<strin
     for (const task of starting) yield `the start of ${slotName(task)} on ${to.name}`;
     return;
   }
+  for (const { nodeID, name } of [from, to])
+    if (isExpectedBack(snapshot.get("node", nodeID))) yield `an answer from ${name}`;
   // Among these is the receiver of an earlier attempt, which may still write.
   for (const task of atTarget.filter(isPlaced)) yield `the end of ${slotName(task)} on ${to.name}`;
   if (phase === "preparing") return yield* unprepared(snapshot, move);

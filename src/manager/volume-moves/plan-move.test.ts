@@ -140,3 +140,13 @@ test("a move's own sender is no user of the volume, also before it has a task", 
     assert.deepEqual([...routeProblems(tx, route)], []);
   });
 });
+
+test("no move begins with a silent node", async () => {
+  await using cluster = await movable();
+  await cluster.store.update((tx) => {
+    const node = findNode(tx, "n2");
+    tx.put("node", { ...node, status: { ...node.status, state: "unknown" } });
+  });
+  assert.throws(() => plan(cluster), /the state of n2 is unknown/);
+  assert.equal(plan(cluster, { to: undefined }), "data,log n1 n3");
+});

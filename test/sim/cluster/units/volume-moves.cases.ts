@@ -4,6 +4,7 @@ import type { WhyAnswer } from "../../../../src/daemon/api/weft/reports/why-answ
 import type { VolumesAnswer } from "../../../../src/daemon/api/weft/volumes/volumes-answer.ts";
 import { copiedDataOf } from "../checks/moved-data.ts";
 import { ledgerOf } from "../checks/rows.ts";
+import { SHORT_SILENCE_MS, SILENCES } from "../checks/short-silences.ts";
 import type { SimNode } from "../node.ts";
 import { setAvailability } from "../operations/nodes.ts";
 import { create, redeploy, setImage } from "../operations/services.ts";
@@ -95,6 +96,25 @@ for (const victim of ["command", "source", "target", "leader"] as const) {
     },
   );
 }
+
+scenario("a volume's move outlasts a short pause of either node", THREE, async (stage) => {
+  const { cluster } = stage;
+  const db = await database(stage);
+  for (const [victim, step] of [
+    ["target", "preparing"],
+    ["source", "copying"],
+    ["source", "stopping"],
+    ["target", "stopped"],
+  ] as const) {
+    const [source, target] = [db.nodeOf() as SimNode, db.other()];
+    await db.move(step, async () => {
+      const end = SILENCES["is paused"](cluster, { source, target }[victim]);
+      cluster.world.at(SHORT_SILENCE_MS, end);
+      await cluster.world.sleep(5_000);
+    });
+    await db.expectOn(target, step);
+  }
+});
 
 scenario(
   "a volume's move continues through an update and a new deploy at each step",
