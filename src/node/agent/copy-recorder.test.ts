@@ -198,6 +198,39 @@ test("a user's files on a new disk replace a copy, and the old ones below that d
   assert.deepEqual(await lines(), ["t2 files missing provided replaced", "t3 files provided"]);
 });
 
+for (const [what, agoMs, first] of [
+  ["an old copy in a young directory replaces nothing", 60_000, "t1 files missing provided"],
+  ["a user's later files replace its copy", -60_000, "t1 files missing provided replaced"],
+] as const) {
+  test(`below a disk that is away, ${what}`, async (t) => {
+    const { engine, start } = makeHost(t);
+    const disk = engine.directories.newDisk(true);
+    engine.directories.make("/srv");
+    engine.directories.setFiles("/srv", true, Date.now() - agoMs);
+    engine.directories.mount("/srv", disk);
+    const { run, lines } = await start();
+    await run(writer("t1", BIND));
+    engine.directories.unmount("/srv");
+    await run(writer("t2", BIND));
+    assert.deepEqual(await lines(), [first, "t2 files provided"]);
+  });
+}
+
+test("an old copy below a disk does not replace a removed volume that has bound that disk", async (t) => {
+  const { engine, start } = makeHost(t);
+  engine.directories.make("/disk", true);
+  engine.directories.mount("/disk", engine.directories.newDisk());
+  engine.createVolume("data", "/disk");
+  const { run, lines } = await start();
+  await run(writer("t1"));
+  engine.removeVolume("data");
+  assert.deepEqual(await lines(), ["t1 files deleted"]);
+  engine.directories.unmount("/disk");
+  engine.createVolume("data", "/disk");
+  await run(writer("t2"));
+  assert.deepEqual(await lines(), ["t1 files deleted", "t2 files provided"]);
+});
+
 test("a bound volume is missing while its disk is not mounted", async (t) => {
   const { engine, start } = makeHost(t);
   engine.directories.mount("/disk", engine.directories.newDisk());

@@ -17,6 +17,7 @@ import { sameValue } from "../../shared/cluster/same-value.ts";
 import type { TemplateNode } from "../../shared/cluster/tasks/template.ts";
 import {
   checkedRecord,
+  emptyText,
   isBoundPath,
   nounOf,
   type Sighting,
@@ -120,8 +121,7 @@ export class CopyRecorder {
   async requireFiles(task: Task): Promise<void> {
     for (const name of task.requiredFiles ?? []) {
       // The error is temporary, so the task waits and uses no restart attempt.
-      if (await this.#lacksFiles(task, name))
-        throw new UnavailableError(`${nounOf(name)} is empty`);
+      if (await this.#lacksFiles(task, name)) throw new UnavailableError(emptyText(name));
     }
     for (const name of task.requiredShares ?? []) {
       if (await this.#lacksFiles(task, name)) {
@@ -205,7 +205,14 @@ export class CopyRecorder {
       const generation = randomBelow(this.#components.random, Number.MAX_SAFE_INTEGER).toString(36);
       // The files of a running task are its own, and not a user's.
       const before = isRunning && directory ? { ...directory, hasFiles: false } : directory;
-      const copy = { volume, identity, disk, generation, directory: before };
+      const copy = {
+        volume,
+        identity,
+        disk,
+        generation,
+        directory: before,
+        foundAtMs: this.#nowMs,
+      };
       if (!isRunning) this.#written.add(generation);
       this.#set(withWriter(this.#records, task, copy));
       if (!isRunning && (isEmpty(directory) || isBoundPath(volume))) this.#lookAgain();
@@ -236,7 +243,7 @@ export class CopyRecorder {
       if (use === undefined) return record;
       if (use.isWritten && this.#seesTasks) this.#written.add(record.generation);
       else this.#written.delete(record.generation);
-      const checked = checkedRecord(record, sighting, use);
+      const checked = checkedRecord(record, sighting, use, this.#nowMs);
       return sameValue(checked, record) ? record : (checked ?? []);
     });
     if (!sameValue(records, this.#records)) this.#set(records);
@@ -274,6 +281,10 @@ export class CopyRecorder {
   #wasWritten({ generation, writers }: CopyRecord): boolean {
     const last = this.#components.facts.now.tasks.get(writers.at(-1)?.taskID ?? "");
     return this.#written.has(generation) && last?.status.state !== "failed";
+  }
+
+  get #nowMs(): number {
+    return Math.floor(this.#components.clock.now());
   }
 
   get #seesTasks(): boolean {

@@ -36,9 +36,9 @@ export class FakeDirectories {
     return stack.length > 1 ? stack.pop() : undefined;
   }
 
-  setFiles(path: string, hasFiles: boolean): void {
+  setFiles(path: string, hasFiles: boolean, atMs = Date.now()): void {
     const top = this.look(path);
-    const changedAtMs = Math.max(Math.floor(Date.now()), (top?.changedAtMs ?? 0) + 1);
+    const changedAtMs = Math.max(Math.floor(atMs), (top?.changedAtMs ?? 0) + 1);
     if (top?.hasFiles !== undefined)
       this.#stacks.get(path)?.splice(-1, 1, { ...top, hasFiles, changedAtMs });
   }

@@ -32,6 +32,8 @@ export interface CopyRecord {
   readonly directory?: string;
   /** That directory's mount point. It differs while its disk is not mounted. */
   readonly mountPoint?: string;
+  /** When the node found that directory, at the last writer's start. A directory that its disk hid has not changed since. */
+  readonly foundAtMs?: number;
   readonly isShared?: true;
   /** `files`: the node has seen some. `none`: it was empty after its last writer. Absent while neither is known. */
   readonly content?: "files" | "none";

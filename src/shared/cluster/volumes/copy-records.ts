@@ -43,6 +43,11 @@ export function nounOf(name: string): string {
   return `${isBoundPath(name) ? "directory" : "volume"} ${name}`;
 }
 
+/** A node's reason to hold a task. Managers recognize it in the task's status. */
+export function emptyText(name: string): string {
+  return `${nounOf(name)} is empty`;
+}
+
 /** The copy that a node finds under a record's name. */
 export interface Sighting {
   /** Undefined if the Engine has no such volume. */
@@ -74,6 +79,7 @@ export function checkedRecord(
   record: CopyRecord,
   { identity, disk, directory }: Sighting,
   { isWritten, wasWritten }: CopyUse,
+  nowMs: number,
 ): CopyRecord | undefined {
   const { isMissing: _missing, isDeleted: _deleted, content, ...found } = record;
   if (identity !== record.identity) return asMissing(record, disk);
@@ -83,7 +89,7 @@ export function checkedRecord(
   if (!isOfOlderVersion && !isInDirectory(record, directory))
     return asMissing(record, disk, directory.mountPoint);
   if (record.isShared === true) return unchanged;
-  const placed = { ...found, ...placeOf(directory) };
+  const placed = { ...found, ...placeOf(directory), foundAtMs: record.foundAtMs ?? nowMs };
   if (placed.directory === undefined || placed.isShared === true) return placed;
   if (directory.hasFiles === true)
     return content === "none" && !isWritten ? undefined : { ...placed, content: "files" };
@@ -118,7 +124,8 @@ export function withWriter(
   {
     directory,
     ...copy
-  }: Pick<CopyRecord, "volume" | "identity" | "disk" | "generation"> & Pick<Sighting, "directory">,
+  }: Pick<CopyRecord, "volume" | "identity" | "disk" | "generation" | "foundAtMs"> &
+    Pick<Sighting, "directory">,
 ): readonly CopyRecord[] {
   const isOfVolume = ({ volume }: { readonly volume: string }) => volume === copy.volume;
   const old = records.findLast(
@@ -135,7 +142,10 @@ export function withWriter(
   const earlier = (record: CopyRecord): CopyRecord | [] => {
     const missing = asMissing(record, copy.disk, directory?.mountPoint);
     if (record.content === "none") return [];
-    if (isProvided && missing.isDeleted === true) return [];
+    // A volume may be deleted while the device that it has bound keeps its files.
+    const isOnMount =
+      record.mountPoint === undefined || record.mountPoint === directory?.mountPoint;
+    if (isProvided && missing.isDeleted === true && isOnMount) return [];
     if (isProvided && !hasLainBelow(directory, record)) return { ...missing, isReplaced: true };
     const isEmptied = record.directory !== undefined && record.directory === directory?.identity;
     return isEmptied ? { ...missing, directory: EMPTIED } : missing;
@@ -155,12 +165,19 @@ export function withWriter(
   return [...others.flatMap((each) => (isOfVolume(each) ? earlier(each) : each)), record];
 }
 
-/** Whether the record's disk may have hidden the directory. A user's copy is younger, or is mounted over the recorded one. */
-function hasLainBelow({ identity, mountPoint }: Directory, record: CopyRecord): boolean {
+/**
+ * Whether the record's disk may have hidden the directory. A user's copy is mounted over the recorded one, or it is younger
+ * and has changed since the record's last start.
+ */
+function hasLainBelow(
+  { identity, mountPoint, changedAtMs = Infinity }: Directory,
+  record: CopyRecord,
+): boolean {
   const birthOf = (text: string) => Number.parseInt(text.split("-")[1] ?? "", 36);
   const isOver =
     record.mountPoint !== undefined &&
     mountPoint.startsWith(record.mountPoint.replace(/\/?$/, "/"));
   const isDeeper = isOver && mountPoint !== record.mountPoint;
-  return !isDeeper && birthOf(identity) <= birthOf(record.directory ?? record.identity);
+  const isOlder = birthOf(identity) <= birthOf(record.directory ?? record.identity);
+  return !isDeeper && (isOlder || changedAtMs < (record.foundAtMs ?? 0));
 }

@@ -150,6 +150,7 @@ const copyRecords = v.array(
     mountPoint: v.exactOptional(text),
     isShared: v.exactOptional(v.literal(true)),
     content: v.exactOptional(v.picklist(["files", "none"])),
+    foundAtMs: v.exactOptional(amount),
     providedAtMs: v.exactOptional(amount),
     isReplaced: v.exactOptional(v.literal(true)),
     isMissing: v.exactOptional(v.literal(true)),
