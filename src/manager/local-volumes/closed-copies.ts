@@ -6,6 +6,7 @@ import type { CopyWriter, Labels, Node, StoredRecord, Task } from "../../shared/
 import { sameValue } from "../../shared/cluster/same-value.ts";
 import { isBoundPath } from "../../shared/cluster/volumes/copy-records.ts";
 import {
+  bindsAgainOn,
   directoriesOn,
   followsVolumes,
   hasCopy,
@@ -35,7 +36,11 @@ export function closedCopyOn(snapshot: Snapshot, task: Task, node: Node): Closed
   // Only the node knows whether a volume that it has yet to create would be on shared storage.
   const volume =
     volumes.find((name) => hasVolume(node, name) === false) ??
-    files.find((name) => hasCopy(node, name) === false) ??
+    files.find(
+      (name) =>
+        hasCopy(node, name) === false &&
+        (isCopier(snapshot, task) || !bindsAgainOn(node, task, name)),
+    ) ??
     shares.find((name) => hasFiles(node, name) === false && !hasCopy(node, name));
   return volume === undefined ? undefined : { volume, state: "missing" };
 }
@@ -69,7 +74,7 @@ function requiredOn(
   const records = [...recordsOn(node).filter(isWorthKeeping), ...lossesOn(snapshot, node)];
   const files = names.filter((name) => isAwaited(snapshot, task, node, name, records));
   return {
-    volumes: files.filter((name) => !isBoundPath(name)),
+    volumes: files.filter((name) => !isBoundPath(name) && !bindsAgainOn(node, task, name)),
     files,
     shares: names.filter((name) => isOfShare(snapshot, task, node, name)),
   };

@@ -14,6 +14,7 @@ import {
   setPolicy,
   shutDown,
 } from "../orchestrator/testing/volume-clusters.ts";
+import { trialOn } from "../store/trial.ts";
 import { forgetCopies } from "./volume-choices.ts";
 
 const BIND: Mount = { type: "bind", source: "/srv", target: "/data" };
@@ -27,11 +28,16 @@ async function started(mount = DATA, spec = {}, nodes = ["n1", "n2"]) {
   const name = mount.source ?? "";
   await setPolicy(cluster, "stay");
   /** The node reports its look into the directory, and this record of the task that ran first. */
-  const report = async (id: string, look?: Look, record?: Partial<CopyRecord>, hostname = id) => {
+  const report = async (
+    id: string,
+    look?: Look,
+    record?: Partial<CopyRecord> | readonly Partial<CopyRecord>[],
+    hostname = id,
+  ) => {
     const slot = first?.slot === undefined ? {} : { slot: first.slot };
     const writers = [{ service: "db", serviceID: "db", taskID: first?.id ?? "", turn: 1, ...slot }];
     const copy = { volume: name, identity: id, disk: "", generation: id, continues: [], writers };
-    const records = record === undefined ? [] : [{ ...copy, ...record }];
+    const records = [record ?? []].flat().map((each) => ({ ...copy, ...each }));
     const fields: Partial<NodeDescription> = {
       features: NODE_FEATURES,
       localVolumes: look === undefined || mount.type === "bind" ? [] : [name],
@@ -109,6 +115,49 @@ test("with leave, a task on an empty directory has a problem until a user replac
     "the task may run without its data: directory /srv is empty on n1",
   ]);
   await it.report("n1", "filled", { ...LOST, isReplaced: true });
+  assert.deepEqual(it.outcome(), ["n1:1"]);
+});
+
+const DEVICE: Mount = {
+  ...DATA,
+  volumeOptions: { driverConfig: { name: "local", options: { o: "bind", device: "/disk" } } },
+};
+
+for (const [what, mount, look] of [
+  ["volume", DATA, "empty"],
+  ["removed volume's device", DEVICE, undefined],
+] as const) {
+  test(`a global task that its node holds for an empty ${what} names the way out`, async () => {
+    await using it = await started(mount, GLOBAL, ["n1"]);
+    await it.report("n1", "filled", FILES);
+    await it.report("n1", look, LOST);
+    const [task = assert.fail()] = it.cluster.running("db");
+    const findings = { waiting: { step: "container", error: "volume data is empty" } } as const;
+    const status = { ...task.status, state: "preparing", findings } as const;
+    const trial = trialOn(it.cluster.store.view());
+    trial.put("task", { ...task, status });
+    const causes = diagnoser(trial, 0)(trial.get("service", "db") ?? assert.fail()).causes;
+    assert.deepEqual(
+      causes.map(({ problem }) => problem),
+      ["the task waits for its data: volume data is empty on n1"],
+    );
+    assert.match(causes[0]?.fix ?? "", /failover\.after=0.*run 'weft volume forget data n1'/);
+  });
+}
+
+test("a task that has started without its disk has a problem after the disk is mounted", async () => {
+  await using it = await started(BIND, {}, ["n1"]);
+  await setPolicy(it.cluster, "leave");
+  const writers = [{ service: "db", serviceID: "db", slot: 1, taskID: "earlier", turn: 0 }];
+  await it.report("n1", "filled", [
+    { ...FILES, directory: "a", generation: "a", mountPoint: "/srv", writers },
+    { ...LOST, directory: "b", mountPoint: "/" },
+  ]);
+  assert.deepEqual(it.outcome(), [
+    "n1:1",
+    "directory /srv has other writes on n1, which the disk at /srv hides",
+  ]);
+  await it.forget("n1");
   assert.deepEqual(it.outcome(), ["n1:1"]);
 });
 

@@ -8,6 +8,7 @@ import { dataWaitOf, failoverMsOf } from "../../shared/cluster/tasks/failover.ts
 import { stopMsMaxOf } from "../../shared/cluster/tasks/stop-times.ts";
 import { phaseOf } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import {
+  bindsAgainOn,
   followedVolumesOf,
   hasCopy,
   hasDirectories,
@@ -64,8 +65,23 @@ export function placeOf(snapshot: Snapshot, task: Task, newUsers?: NewUsers): Ta
   const needed = stays ? neededCopiesOf(snapshot, task) : [];
   // A move may be filling the missing copy again.
   const isMissing = ({ state }: Copy) => state === "missing" || state === "partial";
-  const [missing] = needed.find((copies) => copies.every(isMissing)) ?? [];
-  if (missing !== undefined) return { kind: "wait", reason: "missing", copy: missing };
+  const lacking = needed.filter((copies) => copies.every(isMissing)).flat();
+  const [missing] = lacking;
+  if (missing !== undefined) {
+    const { node } = missing;
+    const mayHaveFiles = (copy: Copy) =>
+      node !== undefined &&
+      copy.node === node &&
+      copy.state === "missing" &&
+      bindsAgainOn(node, task, copy.volume);
+    return node !== undefined && lacking.every(mayHaveFiles)
+      ? { kind: "run", nodes: [node], waitMs: Number.POSITIVE_INFINITY, fallbacks: [] }
+      : {
+          kind: "wait",
+          reason: "missing",
+          copy: lacking.find((copy) => !mayHaveFiles(copy)) ?? missing,
+        };
+  }
   const allowed = snapshot
     .list("node")
     .filter((node) => isAllowed(task, node) || (stays && hasClaimOn(node, task)));

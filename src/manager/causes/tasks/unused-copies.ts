@@ -17,7 +17,7 @@ import {
 } from "../../../shared/cluster/volumes/local-volumes.ts";
 import { type Copy, copiesOf, copyOn } from "../../local-volumes/copies.ts";
 import { lossesOn } from "../../local-volumes/losses.ts";
-import { recordOn } from "../../local-volumes/stored-records.ts";
+import { recordOn, recordsOn } from "../../local-volumes/stored-records.ts";
 import { unreportedNodesFor } from "../../local-volumes/unreported-nodes.ts";
 import { isCopyInUse } from "../../local-volumes/volume-choices.ts";
 import {
@@ -112,8 +112,20 @@ export function separateCopies({ snapshot, service }: Subject): readonly Cause[]
 }
 
 export function diskAdvice(node: string, volume: string): string {
-  const restarted = isBoundPath(volume) ? "any task that runs there" : "the Docker Engine";
-  return `If a disk of ${node} is not mounted, mount it and restart ${restarted}.`;
+  return `If a disk of ${node} is not mounted, mount it and restart ${holderOf(volume)}.`;
+}
+
+/** What keeps using a directory after a disk is mounted over it. */
+function holderOf(volume: string): string {
+  return isBoundPath(volume) ? "any task that runs there" : "the Docker Engine";
+}
+
+/** The mount point of the present copy, if that lies over the lost one. */
+function mountOver(node: Node, { volume, mountPoint: lower }: StoredRecord): string | undefined {
+  const upper = recordsOn(node).find((it) => it.volume === volume && !it.isMissing)?.mountPoint;
+  const isOver =
+    lower !== undefined && upper !== lower && upper?.startsWith(lower.replace(/\/?$/, "/"));
+  return isOver ? upper : undefined;
 }
 
 /** The lost copies whose tasks have started on other ones. */
@@ -125,28 +137,39 @@ export function lostCopies({ snapshot, service, wanted }: Subject): readonly Cau
     const lacked = lossesOn(snapshot, node).filter((record) =>
       running.some((task) => lacksCopy(snapshot, task, node, record)),
     );
-    return Array.from(new Set(lacked.map(({ volume }) => volume)), (volume) => {
-      const place = locationOf(node);
-      const isGone = hasCopy(node, volume) === false;
-      const state = isGone ? `is ${lackOn(node, volume)}` : "has lost its earlier files";
-      return cause({
-        kind: "data-elsewhere",
-        severity: "warning",
-        problem: `the task may run without its data: ${nounOf(volume)} ${state} on ${place.name}`,
-        fix: `${diskAdvice(place.name, volume)} To continue with the present copy, run ${choiceOf(snapshot, "forget", { volume, place })}.`,
-      });
-    });
+    return Array.from(
+      Map.groupBy(lacked, ({ volume }) => volume),
+      ([volume, records]) => {
+        const place = locationOf(node);
+        const forget = choiceOf(snapshot, "forget", { volume, place });
+        const mounts = records.map((record) => mountOver(node, record));
+        if (!mounts.includes(undefined)) {
+          return cause({
+            kind: "data-elsewhere",
+            severity: "warning",
+            problem: `${nounOf(volume)} has other writes on ${place.name}, which the disk at ${mounts[0]} hides`,
+            fix: `A task that has started before the mount still writes there, so restart ${holderOf(volume)}. To give those writes up, run ${forget}. To use them, unmount the disk first.`,
+          });
+        }
+        const isGone = hasCopy(node, volume) === false;
+        const state = isGone ? `is ${lackOn(node, volume)}` : "has lost its earlier files";
+        return cause({
+          kind: "data-elsewhere",
+          severity: "warning",
+          problem: `the task may run without its data: ${nounOf(volume)} ${state} on ${place.name}`,
+          fix: `${diskAdvice(place.name, volume)} To continue with the present copy, run ${forget}.`,
+        });
+      },
+    );
   });
 }
 
 function lacksCopy(snapshot: Snapshot, task: Task, node: Node, record: StoredRecord): boolean {
   const { volume, writers, isShared, isDeleted } = record;
-  // A container keeps the directory with which it has started.
-  if (
-    !directoriesOn(node, task).includes(volume) ||
-    writers.some(({ taskID }) => taskID === task.id)
-  )
-    return false;
+  if (!directoriesOn(node, task).includes(volume)) return false;
+  // A container keeps the directory with which it has started, even when the disk with its earlier files returns.
+  if (writers.some(({ taskID }) => taskID === task.id))
+    return mountOver(node, record) !== undefined;
   // Shared storage is still there on other nodes, and a bind mount's files never follow a task.
   const isOfNode = task.slot === undefined || isShared || (isBoundPath(volume) && isDeleted);
   if (isOfNode && task.nodeID !== node.id) return false;

@@ -22,15 +22,22 @@ import {
   isWanted,
   phaseOf,
 } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { isBoundPath, JOB_SLOT, nounOf } from "../../../shared/cluster/volumes/copy-records.ts";
 import {
+  emptyText,
+  isBoundPath,
+  JOB_SLOT,
+  nounOf,
+} from "../../../shared/cluster/volumes/copy-records.ts";
+import {
+  directoriesOn,
   followedVolumesOf,
   hasCopy,
+  hasDirectories,
   lackOn,
   removalCommandOf,
   useText,
 } from "../../../shared/cluster/volumes/local-volumes.ts";
-import type { ClosedCopy } from "../../local-volumes/closed-copies.ts";
+import { type ClosedCopy, closedCopyOn } from "../../local-volumes/closed-copies.ts";
 import { type Copy, copiesOf, divergedCopiesOf, isUsersCopy } from "../../local-volumes/copies.ts";
 import { dataElsewhere } from "../../local-volumes/data-elsewhere.ts";
 import { namesakesOf } from "../../local-volumes/rejoined-hosts.ts";
@@ -78,6 +85,7 @@ export function volumeCauses(subject: Subject): readonly Cause[] {
     wanted,
     (task) =>
       awaitingPlace(snapshot, task) ??
+      awaitingFiles(subject, task) ??
       withoutData(snapshot, task) ??
       awaitingWriter(snapshot, task),
   );
@@ -119,6 +127,28 @@ function awaitingVolume(snapshot: Snapshot, task: Task, copy: Copy): TaskCause {
   return waitForData(
     `the task waits for its data: ${nounOf(volume)} is ${lackOn(copy.node, volume)} on ${place.name}`,
     advice`${diskFix(place.name, volume)}${otherCopyOffers(snapshot, task, [copy])}${wayWithoutData(snapshot, task)}`,
+  );
+}
+
+/** The node holds a task that it has got before its report, as after a reboot, or whose device only it can look into. */
+function awaitingFiles({ snapshot, service }: Subject, task: Task): TaskCause | undefined {
+  const node = snapshot.get("node", task.nodeID ?? "");
+  if (node === undefined || !hasDirectories(task)) return undefined;
+  const { state, findings } = task.status;
+  if (state === "pending" || isTaskStateAtLeast(state, "running")) return undefined;
+  const empty = directoriesOn(node, task).find(
+    (name) => findings?.waiting?.error === emptyText(name),
+  );
+  const closed: ClosedCopy | undefined =
+    empty === undefined ? closedCopyOn(snapshot, task, node) : { volume: empty, state: "missing" };
+  if (closed?.state !== "missing") return undefined;
+  const { name } = locationOf(node);
+  const lack = empty === undefined ? lackOn(node, closed.volume) : "empty";
+  return waitForData(
+    `the task waits for its data: ${nounOf(closed.volume)} is ${lack} on ${name}`,
+    {
+      fix: closedCopyFix(closed, name, service),
+    },
   );
 }
 

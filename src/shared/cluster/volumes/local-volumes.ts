@@ -4,6 +4,7 @@ import { onceForEach } from "../../../base/data/memo.ts";
 import { canonicalHostPath } from "../../../base/disk/host-path.ts";
 import { commandLine } from "../../../base/text/shell-command.ts";
 import { LABELS } from "../labels/label-table.ts";
+import { FILE_CHECKS } from "../nodes/node-features.ts";
 import type { Labels, Mount, Node, Task } from "../objects.ts";
 import { hasAddress, isShared, isWritable } from "../tasks/failover.ts";
 import { expandText, type TemplateNode } from "../tasks/template.ts";
@@ -117,6 +118,16 @@ export function boundDeviceOf({
   device = "",
 }: Readonly<Record<string, string | undefined>> = {}): string | undefined {
   return /(^|,)r?bind(,|$)/.test(o) && device.startsWith("/") ? device : undefined;
+}
+
+/** Whether the node lacks the volume, and would create it for the task on a bound device. It looks into that device first. */
+export function bindsAgainOn(node: Node, task: Task, name: string): boolean {
+  if (!node.description?.features?.includes(FILE_CHECKS) || hasVolume(node, name) !== false)
+    return false;
+  const mount = task.spec.containerSpec.mounts?.find(
+    (each) => directoryNameOf(task, templateNodeOf(node), each) === name,
+  );
+  return boundDeviceOf(mount?.volumeOptions?.driverConfig?.options) !== undefined;
 }
 
 /** Containers of ended tasks keep a volume from being removed. The command fails while one runs. */
