@@ -157,7 +157,7 @@ export interface NodeDescription {
   readonly sharedVolumes?: readonly string[];
   /** The records of bind mounts. They are sent apart, because a leader of 0.7.0 would take a path for a volume. */
   readonly bindRecords?: readonly CopyRecord[];
-  /** Those of missing copies come first. Absent from nodes of 0.6.0, and in the store, which has `Node.copyRecords`. */
+  /** Those of missing copies come first. Absent in the store, which has `Node.copyRecords`. */
   readonly copyRecords?: readonly CopyRecord[];
   /** The host shuts down in order, as for a reboot. Managers keep this until the node can run tasks again. */
   readonly isShuttingDown?: true;
@@ -277,14 +277,14 @@ export interface Node extends ObjectMeta {
   readonly portProblems?: readonly PortProblem[];
   /** The node's problems on the network. Written by the dispatcher, from the reports of all nodes. */
   readonly networkProblems?: readonly string[];
-  /** The kind of each of these texts. A leader of 0.6.0 changes only the texts, so they are the keys. */
+  /** The kind of each of these texts. A store of 0.6.0 has only the texts, so they are the keys. */
   readonly networkProblemKinds?: Readonly<Record<string, NetworkProblemKind>>;
   /** The latest ones, the oldest first. Written by the dispatcher. */
   readonly silences?: readonly Silence[];
   /** Written by local-volumes, and by the API when a user gives up a copy. */
   readonly volumeClaims?: readonly VolumeClaim[];
   readonly spareCopies?: readonly SpareCopy[];
-  /** The last reported records. They lie outside the description, which a leader of 0.6.0 stores without them. */
+  /** The last reported records. They lie outside the description, so they outlast one without records. */
   readonly copyRecords?: readonly StoredRecord[];
   readonly movedCopies?: readonly MovedCopy[];
   /** Set from the start of the only manager or a forced cluster, at this revision, until the node's next session. */
