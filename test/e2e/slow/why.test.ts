@@ -163,11 +163,7 @@ describe("weft why", { skip: (await labUnavailable()) ?? false }, () => {
     await closed("th dport 7946");
     await says([], 1, /7946/);
     await n2.cut();
-    await says(
-      [],
-      1,
-      /node n2\n[^]*unless its node answers within three heartbeat periods \(n2 is silent\)/,
-    );
+    await says([], 1, /node n2\n[^]*its node does not answer \(n2 is (silent|down)\)/);
   });
 
   it("answers on a manager that does not lead, and cannot tell when that is cut off", async () => {
