@@ -173,7 +173,7 @@ export interface VolumeList extends Pick<NodeDescription, "localVolumes" | "memo
   readonly paths?: ReadonlyMap<string, VolumePath>;
 }
 
-/** Where a volume's files lie while no container mounts it. A volume on a block device has no such path. */
+/** The place of a volume's files while no container mounts it. A volume on a block device has no such path. */
 export interface VolumePath {
   readonly path: string;
   /** The path is the volume's `device`. Any other volume is local, wherever the Engine keeps it. */
@@ -239,7 +239,7 @@ export interface Engine {
   hasOtherPlugins(): Promise<boolean>;
   /** The sorted names of the volumes that only this host has, without anonymous ones. */
   localVolumes(): Promise<VolumeList>;
-  /** What the host has at each path, or undefined if that cannot be told in time. It never rejects, and needs no Engine. */
+  /** The directory at each path, or undefined if it cannot be read in time. It never rejects, and needs no Engine. */
   lookInto(paths: readonly string[]): Promise<readonly (Directory | undefined)[]>;
   /** The identity of the directory with all volumes. It differs while their disk is not mounted. */
   volumeDisk(): Promise<string>;

@@ -22,7 +22,7 @@ export interface OptionSpec {
   /** Further accepted values, each with the one that it stands for. */
   readonly synonyms?: ReadonlyMap<unknown, string>;
   readonly default?: string | readonly string[] | boolean;
-  /** Of --host: without a value, Docker's context names the daemon. The command then gets --context. */
+  /** Set on --host if Docker's context names the daemon without it. The command then gets --context. */
   readonly followsContext?: boolean;
 }
 export type OptionTable = Readonly<Record<string, OptionSpec>>;

@@ -115,7 +115,7 @@ export function diskAdvice(node: string, volume: string): string {
   return `If a disk of ${node} is not mounted, mount it and restart ${holderOf(volume)}.`;
 }
 
-/** What keeps using a directory after a disk is mounted over it. */
+/** The program that keeps using a directory after a disk is mounted over it. */
 function holderOf(volume: string): string {
   return isBoundPath(volume) ? "any task that runs there" : "the Docker Engine";
 }

@@ -191,7 +191,7 @@ export interface Task extends ObjectMeta {
   readonly requiredVolumes?: readonly string[];
   /** The volumes and bound paths that have had files on its node. The task waits while one of them has lost them. */
   readonly requiredFiles?: readonly string[];
-  /** Those that have been on a shared file system. The node rejects the task if it has only an empty directory there. */
+  /** The directories that have been on a shared file system. The node rejects the task if it has only an empty directory there. */
   readonly requiredShares?: readonly string[];
   /** Orders the writers of local volumes without a clock. It exceeds each turn that a node had reported at the assignment. */
   readonly volumeTurn?: number;

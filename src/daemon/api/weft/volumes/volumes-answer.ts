@@ -35,7 +35,7 @@ export interface VolumesAnswer {
 
 /** The answer to `forget` and `return`. Absent from daemons of 0.7.0. */
 export interface VolumeChoiceAnswer {
-  /** What the command has done, in whole sentences. */
+  /** The command's confirmation, in whole sentences. */
   readonly Message?: string;
 }
 
