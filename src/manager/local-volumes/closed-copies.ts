@@ -15,6 +15,7 @@ import {
   mountedVolumesOf,
 } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store/store.ts";
+import { requiredBindsOn } from "./bind-homes.ts";
 import { isWorthKeeping, lossesOn } from "./losses.ts";
 import { freezeOf, isCopier, markOf, sentVolumesOf } from "./move-marks.ts";
 import { recordsOn } from "./stored-records.ts";
@@ -48,14 +49,15 @@ export function closedCopyOn(snapshot: Snapshot, task: Task, node: Node): Closed
 /** The node checks these itself. Files may vanish after the task's assignment, as in a reboot. */
 export function withRequiredVolumes(snapshot: Snapshot, task: Task, node: Node): Task {
   const { volumes, files, shares } = requiredOn(snapshot, task, node);
-  const { requiredVolumes, requiredFiles, requiredShares, ...rest } = task;
+  const { requiredVolumes, requiredFiles, requiredShares, requiredBinds, ...rest } = task;
   const required = present({
     requiredVolumes: volumes,
     requiredFiles: files,
     requiredShares: shares,
+    requiredBinds: requiredBindsOn(snapshot, task, node),
   });
-  const isSame = sameValue(required, defined({ requiredVolumes, requiredFiles, requiredShares }));
-  return isSame ? task : { ...rest, ...required };
+  const before = defined({ requiredVolumes, requiredFiles, requiredShares, requiredBinds });
+  return sameValue(required, before) ? task : { ...rest, ...required };
 }
 
 /** The volumes that must exist, and the directories that must not be empty: on the node's disks, and on shared storage. */

@@ -1,5 +1,5 @@
 /** Decides what a node's report changes. README.md has the rules, and `takeReport` applies the result. Pure. */
-import { defined } from "../../base/data/defined.ts";
+import { defined, present } from "../../base/data/defined.ts";
 import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
 import type {
   CopyRecord,
@@ -50,10 +50,16 @@ export function storedRecordsOf(
   before: Node,
   reported: readonly CopyRecord[],
 ): readonly StoredRecord[] {
-  return reported.map((record) => ({
-    ...record,
-    ...defined({ loss: lossOf(snapshot, before, record) }),
-  }));
+  return reported.map((record) => {
+    const forgottenTasks = storedOf(before, record)?.forgottenTasks?.filter((id) =>
+      record.writers.some(({ taskID }) => taskID === id),
+    );
+    return {
+      ...record,
+      ...defined({ loss: lossOf(snapshot, before, record) }),
+      ...present({ forgottenTasks }),
+    };
+  });
 }
 
 function lossOf(snapshot: Snapshot, before: Node, record: CopyRecord): StoredRecord["loss"] {

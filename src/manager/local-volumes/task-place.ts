@@ -15,10 +15,12 @@ import {
   hasFiles,
 } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store/store.ts";
+import { bindHomesOf, mayLeaveFor } from "./bind-homes.ts";
 import { type Copy, copiesOf, copyOn, isUsersCopy } from "./copies.ts";
 import { type NewUsers, type Rank, rankedNodes } from "./copy-ranking.ts";
 import { lostPathOf } from "./losses.ts";
 import { freezeOf } from "./move-marks.ts";
+import { laterNodeOf } from "./rejoined-hosts.ts";
 import { isDeletedOn } from "./stored-records.ts";
 import { awaitedNodesFor } from "./unreported-nodes.ts";
 import { claimKeyOf, claimKeysOn, claimsMadeBy, hasClaimOn, locationOf } from "./volume-claims.ts";
@@ -53,7 +55,7 @@ export function placeOf(snapshot: Snapshot, task: Task, newUsers?: NewUsers): Ta
       reason: "missing",
       copy: unclaimedCopy(lost.path, lost.node, "missing"),
     };
-  if (followedVolumesOf(task).length === 0) return FREE;
+  if (followedVolumesOf(task).length === 0) return placeByBinds(snapshot, task) ?? FREE;
   for (const { name: volume, isWritten } of followedVolumesOf(task)) {
     const [node] = isWritten ? awaitedNodesFor(snapshot, task, volume) : [];
     // The wait for the node with the claimed copy has its own advice.
@@ -86,12 +88,39 @@ export function placeOf(snapshot: Snapshot, task: Task, newUsers?: NewUsers): Ta
     .list("node")
     .filter((node) => isAllowed(task, node) || (stays && hasClaimOn(node, task)));
   const [best, ...others] = rankedNodes(snapshot, task, allowed, newUsers);
-  if (best === undefined) return FREE;
+  const byBinds = best?.hasData || best?.isAwaited ? undefined : placeByBinds(snapshot, task);
+  if (best === undefined || byBinds !== undefined) return byBinds ?? FREE;
   const { nodes, hasData } = best;
   const isDown = (node: Node) => nodeStateOf(node).kind !== "ready" && !isDrainedOrGone(node);
   const mayLeave = policy === "leave" || (policy === "stay-unless-down" && nodes.every(isDown));
   const waitMs = mayLeave || !hasData ? waitMsOf(snapshot, task, best) : Number.POSITIVE_INFINITY;
   return { kind: "run", nodes, waitMs, fallbacks: others.map((rank) => rank.nodes) };
+}
+
+/** Any other node may have files too, and only it can look. So the task waits on such a node, and not for this one. */
+function placeByBinds(snapshot: Snapshot, task: Task): TaskPlace | undefined {
+  const homes = bindHomesOf(snapshot, task);
+  const [first] = homes;
+  if (first === undefined) return undefined;
+  const home = laterNodeOf(snapshot, first.node) ?? first.node;
+  if (task.nodeID === undefined && hasRejected(snapshot, home, task)) return undefined;
+  const filled = snapshot
+    .list("node")
+    .filter((node) => node !== home && homes.every(({ record }) => hasFiles(node, record.volume)));
+  const waitMs = mayLeaveFor(snapshot, task, home)
+    ? waitMsOf(snapshot, task, { nodes: [home], hasData: true, isAwaited: true })
+    : 0;
+  return { kind: "run", nodes: [home], waitMs, fallbacks: [filled] };
+}
+
+/** Whether the node has rejected the slot's previous task, as without the source of another mount. */
+function hasRejected(snapshot: Snapshot, node: Node, task: Task): boolean {
+  const previous = snapshot
+    .tasksOfService(task.serviceID)
+    .filter(({ id, slot }) => slot === task.slot && id !== task.id)
+    .sort((a, b) => a.createdAt.localeCompare(b.createdAt))
+    .at(-1);
+  return previous?.nodeID === node.id && previous.status.state === "rejected";
 }
 
 function unclaimedCopy(volume: string, node: Node, state: Copy["state"]): Copy {

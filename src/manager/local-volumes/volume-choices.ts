@@ -1,8 +1,10 @@
 /** A user's choice between the copies of a local volume: `weft volume return` and `weft volume forget`. */
+import { present } from "../../base/data/defined.ts";
 import { ConflictError, NotFoundError } from "../../base/errors.ts";
 import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
 import { canHostTasks, nodeStateOf, presenceOf } from "../../shared/cluster/nodes/node-state.ts";
 import {
+  type CopyRecord,
   isTaskStateAtLeast,
   type Node,
   type Service,
@@ -10,8 +12,9 @@ import {
   type VolumePlace,
 } from "../../shared/cluster/objects.ts";
 import { isInPhase, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
-import { JOB_SLOT } from "../../shared/cluster/volumes/copy-records.ts";
+import { isBoundPath, JOB_SLOT } from "../../shared/cluster/volumes/copy-records.ts";
 import {
+  directoriesOn,
   followedVolumesOf,
   hasCopy,
   lackOn,
@@ -147,6 +150,7 @@ function homeOf(
 /** Ends the claims on these nodes' copies. A task on an absent one of them does not take its slot back. */
 export function forgetCopies(tx: Transaction, volume: string, nodeIDs: ReadonlySet<string>): void {
   forgetLeftCopies(tx, volume, nodeIDs);
+  if (isBoundPath(volume)) for (const nodeID of nodeIDs) forgetBind(tx, volume, nodeID);
   exempt(tx, [{ volume }], nodeIDs);
   const claims = placedClaims(tx).flatMap((each) =>
     each.claim.volume === volume && nodeIDs.has(each.place.nodeID)
@@ -161,6 +165,35 @@ export function forgetCopies(tx: Transaction, volume: string, nodeIDs: ReadonlyS
       if (!isTaskStateAtLeast(task.status.state, "running") && mayBeReplaced(task))
         dismiss(tx, task);
   }
+}
+
+/** Gives up the files in the node's directory, except those of the replicas that stay there. */
+function forgetBind(tx: Transaction, path: string, nodeID: string): void {
+  const node = tx.get("node", nodeID);
+  if (node?.copyRecords === undefined) return;
+  for (const task of tx.tasksOfNode(nodeID).filter(isWanted).filter(mayBeReplaced)) {
+    const isAway = task.slot !== undefined && presenceOf(task, node) !== "present";
+    if (isAway && directoriesOn(node, task).includes(path)) dismiss(tx, task);
+  }
+  const copyRecords = node.copyRecords.map((record) =>
+    record.volume === path
+      ? { ...record, ...present({ forgottenTasks: leaversOf(tx, node, record) }) }
+      : record,
+  );
+  tx.put("node", { ...node, copyRecords });
+}
+
+/** The IDs of the record's writers that have left the node, or have a successor on another one. */
+export function leaversOf(snapshot: Snapshot, node: Node, { writers }: CopyRecord): string[] {
+  const stays = (task: Task | undefined) =>
+    task !== undefined &&
+    isWanted(task) &&
+    presenceOf(task, node) === "present" &&
+    snapshot
+      .tasksOfService(task.serviceID)
+      .filter((other) => task.slot !== undefined && other.slot === task.slot && isWanted(other))
+      .every(({ nodeID }) => nodeID === node.id);
+  return writers.map(({ taskID }) => taskID).filter((id) => !stays(snapshot.get("task", id)));
 }
 
 /** Whether a task uses the node's copy or is about to. No user can give that copy up. */

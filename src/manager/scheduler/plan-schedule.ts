@@ -14,6 +14,7 @@ import {
   replacesServingTask,
 } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { followedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
+import { bindHomesOf } from "../local-volumes/bind-homes.ts";
 import { withRequiredVolumes } from "../local-volumes/closed-copies.ts";
 import { NewUsers } from "../local-volumes/copy-ranking.ts";
 import { withTurn } from "../local-volumes/stored-records.ts";
@@ -147,6 +148,8 @@ class ServiceGroup {
     const first = this.#first;
     // A volume on one node can rule out all others for the next task.
     if (needsVolumes(first) || followedVolumesOf(first).length > 0) return task === first;
+    if ([first, task].some((each) => bindHomesOf(this.#init.snapshot, each).length > 0))
+      return task === first;
     // The limit for each node depends on the slot whose task leaves.
     if ([first, task].some(this.#init.isLimitedSuccessor)) return task === first;
     return (

@@ -256,6 +256,23 @@ test("a node without the shared mount rejects the task for good", async (t) => {
   assert.deepEqual(JSON.parse(readFileSync(path, "utf8")).copies, [], "0.7.0 reads no path");
 });
 
+test("a task with files elsewhere waits on an empty directory, and not on a missing one", async (t) => {
+  const { engine, start } = makeHost(t);
+  const task = { ...writer("t1", BIND), requiredBinds: ["/srv"] };
+  const { recorder } = await start();
+  engine.directories.make("/srv");
+  await assert.rejects(recorder.requireFiles(task), isTemporary);
+  engine.setFiles("/srv", true);
+  await recorder.requireFiles(task);
+  engine.lookInto = async () => [{ storage: "absent", identity: "", mountPoint: "/" }];
+  await recorder.requireFiles(task);
+  const creating = writer("t2", { ...BIND, bindOptions: { createMountpoint: true } });
+  await assert.rejects(
+    recorder.requireFiles({ ...creating, requiredBinds: ["/srv"] }),
+    isTemporary,
+  );
+});
+
 test("an empty directory of a record of 0.7.0 stays unknown", async (t) => {
   const { engine, start, path, recorder } = await written(t);
   await recorder.stop();

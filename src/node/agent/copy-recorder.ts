@@ -10,6 +10,7 @@ import {
   type CopyRecord,
   type Directory,
   isTerminal,
+  type Mount,
   type NodeDescription,
   type Task,
 } from "../../shared/cluster/objects.ts";
@@ -123,6 +124,14 @@ export class CopyRecorder {
       // The error is temporary, so the task waits and uses no restart attempt.
       if (await this.#lacksFiles(task, name)) throw new UnavailableError(emptyText(name));
     }
+    for (const path of task.requiredBinds ?? []) {
+      const directory = await this.#directoryFor(task, path);
+      // The Engine rejects a missing source, unless it is told to create that.
+      const isRejected =
+        directory?.storage === "absent" &&
+        this.#mountOf(task, path)?.bindOptions?.createMountpoint !== true;
+      if (isEmpty(directory) && !isRejected) throw new UnavailableError(emptyText(path));
+    }
     for (const name of task.requiredShares ?? []) {
       if (await this.#lacksFiles(task, name)) {
         throw new ConflictError(
@@ -204,7 +213,7 @@ export class CopyRecorder {
       if (identity === undefined || (isBoundPath(volume) && !isKept)) continue;
       const generation = randomBelow(this.#components.random, Number.MAX_SAFE_INTEGER).toString(36);
       // The files of a running task are its own, and not a user's.
-      const before = isRunning && directory ? { ...directory, hasFiles: false } : directory;
+      const before = isRunning && directory ? withoutFiles(directory) : directory;
       const copy = {
         volume,
         identity,
@@ -251,11 +260,14 @@ export class CopyRecorder {
   }
 
   #directoryFor(task: Task, name: string): Promise<Directory | undefined> {
-    const mount = task.spec.containerSpec.mounts?.find(
+    const device = boundDeviceOf(this.#mountOf(task, name)?.volumeOptions?.driverConfig?.options);
+    return this.#sightings.forContainer(name, device);
+  }
+
+  #mountOf(task: Task, name: string): Mount | undefined {
+    return task.spec.containerSpec.mounts?.find(
       (each) => directoryNameOf(task, this.#node, each) === name,
     );
-    const device = boundDeviceOf(mount?.volumeOptions?.driverConfig?.options);
-    return this.#sightings.forContainer(name, device);
   }
 
   #volumesOf(task: Task, { isWritten = false } = {}): readonly string[] {
@@ -318,4 +330,9 @@ export class CopyRecorder {
         this.#written.delete(generation);
     this.#file.markDirty();
   }
+}
+
+function withoutFiles(directory: Directory): Directory {
+  const { hasFiles: _hasFiles, ...rest } = directory;
+  return rest;
 }

@@ -9,10 +9,13 @@ import {
   failoverOf,
   isJobOutcomeUnknown,
   keepsData,
+  makesHome,
   mayReclaimSlot,
   outlastsSuspicion,
 } from "../../../shared/cluster/tasks/failover.ts";
 import { isInPhase, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { hasDirectories } from "../../../shared/cluster/volumes/local-volumes.ts";
+import { emptyBindOf } from "../../local-volumes/bind-homes.ts";
 import { mayBeReplaced } from "../../local-volumes/dismissals.ts";
 import { hasClaimOn } from "../../local-volumes/volume-claims.ts";
 import { staysWithVolumes, volumePolicyOf } from "../../local-volumes/volume-policy.ts";
@@ -20,7 +23,7 @@ import type { Snapshot } from "../../store/store.ts";
 import { type Cause, cause } from "../cause.ts";
 import { concerning, isGlobal, nodeOf, type Subject } from "../subject.ts";
 import { stayFix } from "../tasks/volume-causes.ts";
-import { awaitedCopiesOf } from "../tasks/volume-exits.ts";
+import { awaitedCopiesOf, cacheAdvice } from "../tasks/volume-exits.ts";
 import { namesOf } from "../words.ts";
 import { linkFaultOf } from "./link-causes.ts";
 import { returnFix, returnOrRemovalFix } from "./node-causes.ts";
@@ -52,6 +55,11 @@ export function absenceCauses({ snapshot, service, slots, running }: Subject): r
         mayBeReplaced(first) &&
         awaitedCopiesOf(snapshot, first).some(({ node }) => node === home);
       const nodeFix = keepsData(first.spec) ? returnOrRemovalFix(home) : returnFix(home);
+      const waitsForData =
+        awaitsNode(first, home) &&
+        hasDirectories(first) &&
+        makesHome(first) &&
+        !isJob(service.spec);
       return cause({
         kind: "node-down",
         severity: isCovered ? "warning" : "failing",
@@ -59,7 +67,7 @@ export function absenceCauses({ snapshot, service, slots, running }: Subject): r
         ...(stays
           ? stayFix(snapshot, first, home)
           : {
-              fix: `${lossWarning(snapshot, first, home)}${nodeFix}${wayOut(snapshot, service, nodes)}`,
+              fix: `${lossWarning(snapshot, first, home)}${nodeFix}${wayOut(snapshot, service, nodes)}${waitsForData ? cacheAdvice(service.spec.labels) : ""}`,
             }),
         ...concerning(tasks),
       });
@@ -70,7 +78,8 @@ export function absenceCauses({ snapshot, service, slots, running }: Subject): r
 /** Such a successor has a cause of its own, which names the absent node. */
 function awaitsData(snapshot: Snapshot, task: Task): boolean {
   const isRefused = task.nodeID === undefined && isWanted(task) && task.status.err !== undefined;
-  return isRefused && awaitedCopiesOf(snapshot, task).length > 0;
+  const isHeld = isWanted(task) && emptyBindOf(task) !== undefined;
+  return isHeld || (isRefused && awaitedCopiesOf(snapshot, task).length > 0);
 }
 
 /** It precedes the fix, because the task leaves its data even if the operator does nothing. It ends with a space. */

@@ -95,7 +95,7 @@ test("the error of a task with a dead node names both exits, and what the node's
   const errors = snapshot.tasksOfService("db").map(taskErrors(snapshot, 0)).join();
   assert.match(
     errors,
-    /Start n1.*'docker node rm n1'\. That ends the wait.*'weft volume forget data n1'/,
+    /Start n1.*'weft volume forget data n1'.*'docker node rm n1'\. That ends the wait/,
   );
   assert.match(
     errors,

@@ -63,6 +63,7 @@ import { returnOrRemovalFix } from "../nodes/node-causes.ts";
 import { removalFix } from "../nodes/node-removal.ts";
 import { merged, nodeOf, type Subject, type TaskCause } from "../subject.ts";
 import { namesOf, nodeName, slotName, someOf } from "../words.ts";
+import { awaitingBind, withoutBind } from "./bind-causes.ts";
 import {
   diskAdvice,
   lostCopies,
@@ -85,8 +86,10 @@ export function volumeCauses(subject: Subject): readonly Cause[] {
     wanted,
     (task) =>
       awaitingPlace(snapshot, task) ??
+      awaitingBind(snapshot, task) ??
       awaitingFiles(subject, task) ??
       withoutData(snapshot, task) ??
+      withoutBind(snapshot, task) ??
       awaitingWriter(snapshot, task),
   );
   return [
@@ -215,7 +218,10 @@ function awaitingHome(
 ): TaskCause | undefined {
   const { state, err } = task.status;
   // A task that is bound to its node leaves it after its failover time, and its successor has this cause.
-  const isBound = task.nodeID !== undefined && !Number.isFinite(failoverMsOf(task));
+  const isBound =
+    task.nodeID !== undefined &&
+    !Number.isFinite(failoverMsOf(task)) &&
+    followedVolumesOf(task).length > 0;
   if (state !== "pending" || err === undefined || !(isBound || isTaskError("awaitsHome", err)))
     return undefined;
   // The slot's previous task still has the port or the reservation.
@@ -234,19 +240,22 @@ function awaitingHome(
 }
 
 function awaitedHomeText(task: Task, homes: readonly Node[]): string {
-  const volumes = someOf(followedVolumesOf(task).map(({ name }) => name));
-  return `the task waits for ${namesOf(homes)}, which has its volume ${volumes} and cannot take it${drainRemark(homes[0])}`;
+  const volumes = followedVolumesOf(task).map(({ name }) => name);
+  const data = volumes.length === 0 ? "files" : `volume ${someOf(volumes)}`;
+  return `the task waits for ${namesOf(homes)}, which has its ${data} and cannot take it${drainRemark(homes[0])}`;
 }
 
 /** Both exits of a task that waits without a limit for the node with its data. */
 export function stayFix(snapshot: Snapshot, task: Task, home: Node): Advice {
   const awaited = awaitedCopiesOf(snapshot, task);
   const offers = otherCopyOffers(snapshot, task, awaited);
-  const back = homeFix(snapshot, task, home);
+  // The node's removal gives up the data of all its tasks, so it comes last.
+  const [ofHome, removal] = [homeFix(snapshot, task, home), ` ${removalFix(home)}`];
+  const back = ofHome.replace(removal, "");
   // A user who has drained the node and copied its files wants to continue with them.
   const isCopied = awaited.some(({ volume }) => copiesOf(snapshot, volume).some(isUsersCopy));
   const ways = isCopied && isDrainedOrGone(home) ? `${offers} ${back}`.trim() : `${back}${offers}`;
-  return advice`${ways}${wayWithoutData(snapshot, task)}`;
+  return advice`${ways}${wayWithoutData(snapshot, task)}${ofHome === back ? "" : removal}`;
 }
 
 function homeFix(snapshot: Snapshot, task: Task, home: Node): string {

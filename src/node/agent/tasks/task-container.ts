@@ -146,7 +146,8 @@ export class TaskContainer {
 
   async #requireVolumes(): Promise<void> {
     const { task } = this.#machine;
-    if ((task.requiredVolumes ?? task.requiredFiles ?? task.requiredShares) === undefined) return;
+    const { requiredVolumes, requiredFiles, requiredShares, requiredBinds } = task;
+    if ((requiredVolumes ?? requiredFiles ?? requiredShares ?? requiredBinds) === undefined) return;
     this.#watches.wait.begin("container");
     await requireVolumes(this.#engine, task);
     await this.#components.copies.requireFiles(task);

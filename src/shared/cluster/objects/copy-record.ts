@@ -55,11 +55,15 @@ export interface CopyWriter {
   readonly taskID: string;
   /** The task's `volumeTurn`. It never falls within one record. */
   readonly turn: number;
+  /** The turn in which this replica last started on the bound path while that was empty. */
+  readonly emptyTurn?: number;
 }
 
 export interface StoredRecord extends CopyRecord {
   /** `open`: the copy has vanished under its service. `accepted`: a user has given the missing copy up. */
   readonly loss?: "open" | "accepted";
+  /** The writers whose files in this bound path a user has given up. Other replicas keep theirs. */
+  readonly forgottenTasks?: readonly string[];
 }
 
 /** The generations that a move has brought to a node, until that node has recorded them. */

@@ -134,7 +134,14 @@ export function withWriter(
   // One node with a damaged turn must not make the reports of all others invalid.
   const turn = Math.min(Math.max(task.volumeTurn ?? 0, lastTurnOf(old)), Number.MAX_SAFE_INTEGER);
   const writer = { ...writerOf(task), serviceID: task.serviceID, taskID: task.id, turn };
-  const writers = [...(old?.writers ?? []).filter((each) => !isSameWriter(each, writer)), writer];
+  const emptyTurn =
+    isBoundPath(copy.volume) && directory?.hasFiles === false
+      ? turn
+      : old?.writers.find((each) => isSameWriter(each, writer))?.emptyTurn;
+  const writers = [
+    ...(old?.writers ?? []).filter((each) => !isSameWriter(each, writer)),
+    { ...writer, ...defined({ emptyTurn }) },
+  ];
   // A write to a copy that was sent on begins a new chain.
   const origin = task.movedCopies?.find(isOfVolume) ?? (old?.isSent ? undefined : old);
   const hasFiles = directory?.storage === "disk" && directory.hasFiles === true;

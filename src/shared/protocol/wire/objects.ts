@@ -143,6 +143,7 @@ const copyRecords = v.array(
         serviceID: text,
         taskID: text,
         turn: amount,
+        emptyTurn: v.exactOptional(amount),
       }),
     ),
     isSent: v.exactOptional(v.literal(true)),

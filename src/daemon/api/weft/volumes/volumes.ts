@@ -6,10 +6,12 @@ import { shortList } from "../../../../base/text/short-list.ts";
 import { nodeName, slotName } from "../../../../manager/causes/words.ts";
 import { copyOn, divergedCopiesOf, isUnusable } from "../../../../manager/local-volumes/copies.ts";
 import { lossesOn } from "../../../../manager/local-volumes/losses.ts";
+import { recordOn } from "../../../../manager/local-volumes/stored-records.ts";
 import {
   forgetCopies,
   forgetLeftCopies,
   isCopyInUse,
+  leaversOf,
 } from "../../../../manager/local-volumes/volume-choices.ts";
 import { acceptLoss } from "../../../../manager/local-volumes/volume-claim-writes.ts";
 import {
@@ -22,7 +24,7 @@ import type { Snapshot, Transaction } from "../../../../manager/store/store.ts";
 import { returnToUsableCopy } from "../../../../manager/volume-moves/move-writes.ts";
 import type { VolumePlace } from "../../../../shared/cluster/objects.ts";
 import { hasEnded } from "../../../../shared/cluster/tasks/task-lifecycle.ts";
-import { nounOf } from "../../../../shared/cluster/volumes/copy-records.ts";
+import { isBoundPath, nounOf } from "../../../../shared/cluster/volumes/copy-records.ts";
 import {
   hasFiles,
   hasVolume,
@@ -133,7 +135,12 @@ export function forgetNamedCopy(tx: Transaction, volume: string, node: string): 
     acceptLoss(tx, volume, replaced);
     return `Gave up the lost files of ${copy}. Its tasks continue with the present ones.`;
   }
-  const unused = nodeIDs.filter((id) => !isCopyInUse(tx, volume, id));
+  const isBindInUse = (id: string) => {
+    const host = tx.get("node", id);
+    const record = isBoundPath(volume) && !hasLoss(id) ? recordOn(host, volume) : undefined;
+    return host !== undefined && record !== undefined && leaversOf(tx, host, record).length === 0;
+  };
+  const unused = nodeIDs.filter((id) => !isCopyInUse(tx, volume, id) && !isBindInUse(id));
   if (unused.length > 0) {
     const claims = unused.flatMap((id) => copyOn(tx, volume, id)?.claims ?? []);
     const owners = shortList([...new Set(claims.map(claimantOf))]);
@@ -179,7 +186,12 @@ function mentionsOf(snapshot: Snapshot, volume: string, node: string): readonly 
     .list("node")
     .filter((each) => each.unreported !== undefined)
     .map((each) => ({ volume, place: locationOf(each) }));
-  const all = [...mentionsIn(snapshot).filter((it) => it.volume === volume), ...unreported];
+  const bound = snapshot
+    .list("node")
+    .filter((each) => isBoundPath(volume) && recordOn(each, volume) !== undefined)
+    .map((each) => ({ volume, place: locationOf(each) }));
+  const listed = mentionsIn(snapshot).filter((it) => it.volume === volume);
+  const all = [...listed, ...bound, ...unreported];
   const byID = all.filter(({ place }) => place.nodeID === node);
   const named = byID.length > 0 ? byID : all.filter(({ place }) => place.name === node);
   if (named.length > 0) return named;
