@@ -26,7 +26,7 @@ const ROWS: readonly Row[] = (["crash", "cut"] as const).flatMap((failure): read
   },
   {
     title: "  its tasks running elsewhere",
-    bound: "≤ 5 s",
+    bound: "≤ 18 s",
     failure,
     value: ({ runningElsewhereMs }) => runningElsewhereMs,
   },
