@@ -1,4 +1,5 @@
 /** The rules by which other programs read and write packet marks, with their default marks, masks and priorities. */
+import { hex, markLayout } from "../../../src/node/datapath/desired/rules/mark.ts";
 import { NFT_FROM_STDIN } from "../../support/nft-input.ts";
 import { type Host, inNamespace } from "./lab.ts";
 
@@ -41,12 +42,16 @@ export async function changeWgQuickRules(host: Host, verb: "add" | "delete"): Pr
       await host.run("ip", family, "rule", verb, ...rule.split(" "));
 }
 
-/** Counts marked packets around each of iptables' tables. */
+/**
+ * Counts the packets with a bit of Weft's mark, around each of iptables' tables. Other bits do not count, because the kernel's
+ * own multicast reports have some: it keeps their spare room in the mark's field.
+ */
 export async function countMarks(host: Host): Promise<() => Promise<readonly string[]>> {
+  const isMarked = `meta mark & ${hex(markLayout().mask)} != 0`;
   const chains = ["prerouting", "input", "forward", "output", "postrouting"].flatMap((hook) =>
     [-500, -151, -149, -99, -1, 1, 101, 500].map(
       (priority) =>
-        `chain ${hook}_${priority} { type filter hook ${hook} priority ${priority}; meta mark != 0 counter; }`,
+        `chain ${hook}_${priority} { type filter hook ${hook} priority ${priority}; ${isMarked} counter; }`,
     ),
   );
   await inNamespace(host.namespace, NFT_FROM_STDIN, `table inet seen {\n${chains.join("\n")}\n}`);
