@@ -14,7 +14,6 @@ export async function servingSwarm(): Promise<Swarm> {
       swarm.create("web", "-p", "8080:80", "--mode", "global", "nginx"),
       swarm.create("dns", "-p", "53:53", "-p", "53:53/udp", "--replicas", "2", "dns-cache"),
     ]);
-    await swarm.meshApplied();
     await swarm.answering(8080);
     return swarm;
   } catch (error) {

@@ -74,11 +74,14 @@ const ANSWERING_MS = 90_000;
 
 export class Swarm implements AsyncDisposable {
   readonly lab: Lab;
+  /** The host that gets the commands and queries. A test that demotes it names another one. */
+  manager: Host;
   readonly #nodeIDs = new Map<string, Host>();
 
   /** For a lab whose daemons run, or will run before `form`. */
   constructor(lab: Lab) {
     this.lab = lab;
+    this.manager = lab.host(1);
   }
 
   /** Creates a cluster of all hosts. The first one is its manager. */
@@ -97,10 +100,6 @@ export class Swarm implements AsyncDisposable {
 
   get hosts(): readonly Host[] {
     return this.lab.hosts;
-  }
-
-  get manager(): Host {
-    return this.lab.host(1);
   }
 
   host(number: number): Host {
@@ -163,10 +162,12 @@ export class Swarm implements AsyncDisposable {
     return stderr.trim();
   }
 
-  /** Runs `service create --detach`, and waits until all its tasks run. */
+  /** Runs `service create --detach`, and waits until all its tasks run and every ready node forwards to them. */
   async create(name: string, ...args: readonly string[]): Promise<RunningTask[]> {
     await this.docker("service", "create", "--detach", "--name", name, ...args);
-    return this.converged(name);
+    const tasks = await this.converged(name);
+    await this.meshApplied("ready");
+    return tasks;
   }
 
   /** Waits until exactly the wanted tasks of a service run, all with its current specification. */
@@ -182,14 +183,17 @@ export class Swarm implements AsyncDisposable {
 
   /**
    * Waits until every node's kernel has the changes so far. The API shows a task as running a moment before that. It
-   * makes no connection, so it suits tests that count them.
+   * makes no connection, so it suits tests that count them. With "ready", it does not wait for a node that is away.
    */
-  async meshApplied(): Promise<void> {
+  async meshApplied(nodes: "all" | "ready" = "all"): Promise<void> {
     let wanted: number | undefined;
     const look = async () => {
       const { Revision, Nodes } = (await this.api("/weft/mesh")) as MeshAnswer;
       const revision = (wanted ??= Revision);
-      return Nodes.every((node) => node.Answered && node.Revision >= revision);
+      const behind = Nodes.filter((node) => !node.Answered || node.Revision < revision);
+      if (nodes === "all") return behind.length === 0;
+      const states = behind.map(async ({ ID }) => (await this.node(ID)).Status.State);
+      return !(await Promise.all(states)).includes("ready");
     };
     await until(look, { what: "every node to have the mesh", timeoutMs: CONVERGED_MS });
   }

@@ -183,7 +183,6 @@ export function overlayNetworks(swarmOf: () => Swarm): void {
     const before = await Promise.all(swarm.hosts.map(bridgesOf));
     await swarm.docker("network", "create", "-d", "overlay", "--internal", ...SUBNET, "shut");
     const own = await swarm.create("own", "--network", "shut", "--mode", "global", "nginx");
-    await swarm.meshApplied();
     const [inApp, inShut] = await Promise.all([whereabouts(web, "app"), whereabouts(own, "shut")]);
     const addresses = inApp.map(({ address }) => address).toSorted();
     assert.deepEqual(inShut.map(({ address }) => address).toSorted(), addresses);

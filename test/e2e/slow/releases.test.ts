@@ -52,7 +52,6 @@ describe("a cluster of Debian 12 and Debian 13", { skip }, () => {
       swarm.create("web", "--mode", "global", "-p", `${WEB_PORT}:80`, "nginx"),
       swarm.create("dns", "--mode", "global", "-p", `${DNS_PORT}:53/udp`, "dns-cache"),
     ]);
-    await swarm.meshApplied();
     await swarm.answering(WEB_PORT);
     for (const { name, ip: address } of swarm.hosts) {
       const request = { kind: "http", address, port: WEB_PORT } as const;
@@ -87,7 +86,6 @@ describe("a cluster of Debian 12 and Debian 13", { skip }, () => {
       swarm.create("two", ...on("n2"), ...sleep),
     ]);
     assert.ok(one && two);
-    await swarm.meshApplied();
     for (const [task, name] of [
       [one, "two"],
       [two, "one"],

@@ -85,7 +85,6 @@ async function createServices(swarm: Swarm): Promise<readonly string[]> {
   const volume = ["--mount", "src=data,dst=/data", "--constraint", "node.role==worker"];
   await swarm.create("db", ...volume, "--stop-signal", "SIGKILL", ...KEEPS_NAMES);
   await swarm.create("later", "--secret", "password", "--network", "backend", "nginx");
-  await swarm.meshApplied();
   const client = swarm.client();
   const urls: string[] = [];
   for (const { name, ip } of swarm.hosts) {

@@ -26,7 +26,6 @@ export async function createKeptService(swarm: Swarm, floating: readonly string[
     ...["--mount", `type=bind,src=${KEPT_SERVER},dst=/server.mts,readonly`],
     ...["--publish", `${PORT}:7`, "--publish", `${PORT}:7/udp`, "node", "/server.mts", "7"],
   );
-  await swarm.meshApplied();
 }
 
 export async function startClients(swarm: Swarm): Promise<KeptClients> {
