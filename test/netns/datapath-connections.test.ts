@@ -1,14 +1,24 @@
 /** Lifetime of connections, and the view of a client whose task ends. */
 
 import assert from "node:assert/strict";
-import { after, before, describe, it } from "node:test";
+import { after, afterEach, before, describe, it } from "node:test";
 import { until } from "../../src/lab/until.ts";
 import { noFastPath } from "../support/kernel-release.ts";
 import { askOnce } from "./datapath/ask-once.ts";
-import { answerWithBytes, askForBytes, FRAGMENTS } from "./datapath/datagrams.ts";
-import { CLIENT, inNamespace, Lab, lan6, type Place, resetsSent, whyNot } from "./datapath/lab.ts";
+import { answerWithBytes, askForBytes } from "./datapath/datagrams.ts";
+import {
+  CLIENT,
+  inNamespace,
+  Lab,
+  lan6,
+  lanPair,
+  type Place,
+  resetsSent,
+  whyNot,
+} from "./datapath/lab.ts";
 import { Mesh } from "./datapath/mesh.ts";
-import { FLOATING, Moves } from "./floating/moves.ts";
+import { ownPorts } from "./datapath/own-ports.ts";
+import { Moves } from "./floating/moves.ts";
 
 const H1 = "192.168.99.100";
 const TASKS = [
@@ -16,25 +26,7 @@ const TASKS = [
   { name: "b2", host: "h2", address: "10.255.0.11" },
   { name: "c3", host: "h3", address: "10.255.0.12" },
 ] as const;
-const LOCAL = 8080;
-const REMOTE = 8081;
-const MOVING = 8082;
-const STOPPING = 8097;
-const DEAF = 8083;
-const DOOMED = 8085;
-const GIVEN = 8095;
-const ENDING = 8098;
-const HELD = 8086;
 const HELD_PORT = 82;
-/** Served by the client too. */
-const WORLD = 8099;
-const AWAITED = 8100;
-const UNHEARD = 8101;
-const ONCE = 8102;
-const FOLLOWING = 8103;
-const REMOVED = 8104;
-const KEPT = 8105;
-const BIG = 5300;
 /** The answer of a server whose kernel returned EMSGSIZE. */
 const TOO_LONG = "!90";
 const H2 = "192.168.99.101";
@@ -42,18 +34,11 @@ const H3 = "192.168.99.102";
 /** No task listens on it. */
 const CLOSED_PORT = 99;
 const LATE_PORT = 81;
+const SHORT_S = 1;
 const HOUR_S = 3_600;
 const DAY_S = 24 * HOUR_S;
 /** The time in which a client must not be refused. */
 const SILENT_MS = 1_000;
-
-/**
- * A request with a client port of its own. A node remembers a task's refusal of a client port for 10 s, and would take
- * the first refusal in another test for a second one.
- */
-function refusable(port: number) {
-  return { protocol: "tcp", address: H1, port, from: 35_000 + port, deadlineMs: 60_000 } as const;
-}
 
 describe("a connection through the mesh", { skip: whyNot() }, () => {
   let lab: Lab;
@@ -61,6 +46,7 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
   let client: Place;
   /** A plain container on the first host. */
   let container: Place;
+  const own = ownPorts(afterEach, () => mesh);
 
   before(async () => {
     lab = await Lab.make();
@@ -73,99 +59,99 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
       await mesh.place(task).call({ call: "serveHeld", name: task, port: HELD_PORT });
     }
     // Short timeouts on the host must not apply to the mesh's connections.
-    for (const host of lab.hosts) {
-      for (const state of ["established", "close_wait"]) {
-        await host.run("sysctl", "-qw", `net.netfilter.nf_conntrack_tcp_timeout_${state}=1`);
-      }
-    }
-    mesh.publish(LOCAL, ["a1"]);
-    mesh.publish(REMOTE, ["b2"]);
+    await setTimeouts(SHORT_S, "established", "close_wait");
     await mesh.apply();
   });
   after(async () => await lab[Symbol.asyncDispose]());
 
-  for (const [name, port, hosts] of [
-    ["a local task", LOCAL, ["h1"]],
-    ["a remote task", REMOTE, ["h1", "h2"]],
+  for (const [where, task, hosts] of [
+    ["a local task", "a1", ["h1"]],
+    ["a remote task", "b2", ["h1", "h2"]],
   ] as const) {
-    it(`to ${name} may be idle for days`, async () => {
-      await client.call({ call: "open", name, protocol: "tcp", address: H1, port });
-      for (const host of hosts) await ofAge(host, /ESTABLISHED/, 4 * DAY_S);
+    it(`to ${where} may be idle for days`, async () => {
+      const ask = ownRequest();
+      mesh.publish(ask.port, [task]);
+      await mesh.apply();
+      await client.call({ call: "open", name: own.name("idle"), ...ask });
+      for (const host of hosts) await ofAge(host, ask.from, /ESTABLISHED/, 4 * DAY_S);
     });
 
-    it(`to ${name} may be half closed for long`, async () => {
-      repoint(port, LATE_PORT);
+    it(`to ${where} may be half closed for long`, async () => {
+      const ask = ownRequest();
+      mesh.publish(ask.port, [task]);
+      repoint(ask.port, LATE_PORT);
       await mesh.apply();
-      const answer = client.call({ call: "halfClose", protocol: "tcp", address: H1, port });
-      for (const host of hosts) await ofAge(host, /CLOSE_WAIT/, HOUR_S - 60);
-      await mesh.place(port === LOCAL ? "a1" : "b2").call({ call: "answerLate" });
+      const answer = client.call({ call: "halfClose", ...ask });
+      for (const host of hosts) await ofAge(host, ask.from, /CLOSE_WAIT/, HOUR_S - 60);
+      await mesh.place(task).call({ call: "answerLate" });
       assert.equal(await answer, "late");
     });
   }
 
   it("reaches another task if the first one refuses and then ends", async () => {
-    mesh.publish(MOVING, ["c3"]);
-    repoint(MOVING, CLOSED_PORT);
+    const ask = ownRequest();
+    mesh.publish(ask.port, ["c3"]);
+    repoint(ask.port, CLOSED_PORT);
     await mesh.apply();
     const refusals = await refusalsBy("c3");
-    const asked = await askOnce(client, refusable(MOVING));
+    const asked = await askOnce(client, ask);
     await until(async () => (await refusals()) > 0, { what: "the refusal" });
-    mesh.publish(MOVING, ["a1"]);
+    mesh.publish(ask.port, ["a1"]);
     await mesh.apply();
     await asked[Symbol.asyncDispose]();
     assert.equal(await asked.answer, `a1 ${CLIENT}`);
   });
 
   it("reaches another task if a draining one refuses its second SYN too", async () => {
-    mesh.publish(STOPPING, ["c3"]);
-    repoint(STOPPING, CLOSED_PORT);
+    const ask = ownRequest();
+    mesh.publish(ask.port, ["c3"]);
+    repoint(ask.port, CLOSED_PORT);
     await mesh.apply();
     const refusals = await refusalsBy("c3");
     // The state of SYNs that are on their way when the task begins to drain.
     await lab.host("h1").run("nft", `add element inet weft draining { ${TASKS[2].address} }`);
-    const answer = client.ask(refusable(STOPPING));
+    const answer = client.ask(ask);
     await until(async () => (await refusals()) > 1, { what: "the second refusal" });
-    mesh.publish(STOPPING, ["c3:draining", "a1"]);
+    mesh.publish(ask.port, ["c3:draining", "a1"]);
     await mesh.apply();
     assert.equal(await answer, `a1 ${CLIENT}`);
   });
 
   it("over UDP is not refused when its task stops reading, and reaches another one", async () => {
-    const ask = { protocol: "udp", address: H1, port: UNHEARD } as const;
+    const ask = { protocol: "udp", address: H1, port: own.port() } as const;
     for (const task of ["c3", "a1"]) {
-      mesh.publish(UNHEARD, [task]);
-      repoint(UNHEARD, CLOSED_PORT);
+      mesh.publish(ask.port, [task]);
+      repoint(ask.port, CLOSED_PORT);
       await mesh.apply();
       assert.equal(await client.ask({ ...ask, deadlineMs: SILENT_MS }), "no answer");
     }
-    mesh.publish(UNHEARD, ["b2"]);
+    mesh.publish(ask.port, ["b2"]);
     await mesh.apply();
     assert.equal(await client.ask(ask), `b2 ${CLIENT}`);
   });
 
   it("is refused at the second attempt if its task keeps refusing", async () => {
-    for (const [task, port] of [
-      ["a1", DEAF],
-      ["b2", DEAF + 1],
-    ] as const) {
-      mesh.publish(port, [task]);
-      repoint(port, CLOSED_PORT);
+    for (const task of ["a1", "b2"]) {
+      const ask = ownRequest();
+      mesh.publish(ask.port, [task]);
+      repoint(ask.port, CLOSED_PORT);
       await mesh.apply();
       const refusals = await refusalsBy(task);
-      assert.equal(await client.ask(refusable(port)), "ECONNREFUSED");
+      assert.equal(await client.ask(ask), "ECONNREFUSED");
       assert.equal(await refusals(), 2);
     }
   });
 
   it("to a starting task is answered as soon as it listens, for any client", async () => {
     const host = lab.host("h1");
-    mesh.publishOnHost("h1", AWAITED, "a1");
+    const [onHost, inMesh] = [own.port(), own.port()];
+    mesh.publishOnHost("h1", onHost, "a1");
     const ports = mesh.hostPorts.get("h1") ?? [];
     mesh.hostPorts.set(
       "h1",
       ports.map((port) => ({ ...port, awaited: true })),
     );
-    mesh.expect(AWAITED + 1);
+    mesh.expect(inMesh);
     await mesh.apply();
     const askers = [
       ...[H1, lan6(H1)].map((address) => ({ place: client, address })),
@@ -176,14 +162,14 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
       askers.map(({ place, address }) =>
         place.ask({ protocol: "tcp", address, port, deadlineMs: 60_000 }),
       );
-    const answers = { a1: answersOf(AWAITED), b2: answersOf(AWAITED + 1) };
+    const answers = { a1: answersOf(onHost), b2: answersOf(inMesh) };
     for (const { place } of askers) {
       const count = 2 * askers.filter((asker) => asker.place === place).length;
       const haveAsked = async () => (await opening(place)).length === count;
       await until(haveAsked, { what: "the first SYNs" });
     }
     mesh.hostPorts.set("h1", ports);
-    mesh.publish(AWAITED + 1, ["b2"]);
+    mesh.publish(inMesh, ["b2"]);
     await mesh.apply();
     for (const [task, given] of Object.entries(answers)) {
       for (const [index, answer] of given.entries()) {
@@ -207,17 +193,18 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
     it(`needs one packet of ${asker} to ${address} over ${protocol} while the next task starts`, {
       skip: noFastPath(),
     }, async () => {
-      mesh.expect(ONCE);
+      const port = own.port();
+      mesh.expect(port);
       await mesh.apply();
       const host = lab.host("h1");
       const place = { "a client": client, "a container": container, "the host": host.place }[asker];
       await using asked = await askOnce(place, {
         protocol,
         address,
-        port: ONCE,
+        port,
         deadlineMs: 60_000,
       });
-      mesh.publish(ONCE, ["b2"]);
+      mesh.publish(port, ["b2"]);
       await mesh.apply();
       assert.match(await asked.answer, /^b2 /);
     });
@@ -228,20 +215,18 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
   }, async () => {
     const host = lab.host("h1");
     const rule = ["DOCKER-USER", "-s", CLIENT, "-j", "DROP"];
-    mesh.expect(ONCE);
+    const port = own.port();
+    mesh.expect(port);
     await mesh.apply();
     await host.run("iptables", "-I", ...rule);
-    try {
-      const ask = { protocol: "udp", address: H1, port: ONCE } as const;
-      await using refused = await askOnce(client, { ...ask, deadlineMs: 3_000 });
-      await using admitted = await askOnce(container, { ...ask, deadlineMs: 60_000 });
-      mesh.publish(ONCE, ["b2"]);
-      await mesh.apply();
-      assert.match(await admitted.answer, /^b2 /);
-      assert.equal(await refused.answer, "no answer");
-    } finally {
-      await host.run("iptables", "-D", ...rule);
-    }
+    own.defer(() => host.run("iptables", "-D", ...rule));
+    const ask = { protocol: "udp", address: H1, port } as const;
+    await using refused = await askOnce(client, { ...ask, deadlineMs: 3_000 });
+    await using admitted = await askOnce(container, { ...ask, deadlineMs: 60_000 });
+    mesh.publish(port, ["b2"]);
+    await mesh.apply();
+    assert.match(await admitted.answer, /^b2 /);
+    assert.equal(await refused.answer, "no answer");
   });
 
   for (const [where, from, to, family] of [
@@ -251,7 +236,7 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
     ["a remote task to a local one", "b2", "a1", "IPv6"],
   ] as const) {
     it(`over UDP moves from ${where} at once, and late answers of the old task arrive (${family})`, async () => {
-      const port = (from === "a1" ? HELD : HELD + 1) + (family === "IPv6" ? 2 : 0);
+      const port = own.port();
       const on = (address: string) => (family === "IPv6" ? lan6(address) : address);
       mesh.publish(port, [from]);
       repoint(port, HELD_PORT);
@@ -290,7 +275,7 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
   }
 
   it("over UDP gets the late answers of two tasks that it leaves at once", async () => {
-    const port = HELD + 4;
+    const port = own.port();
     const publish = async (...tasks: string[]) => {
       mesh.publish(port, tasks);
       repoint(port, HELD_PORT);
@@ -309,12 +294,13 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
   });
 
   it("over UDP is answered if it reuses the client port of a forgotten flow", async () => {
+    const [removed, kept] = [own.port(), own.port()];
     // The forgotten flow came through the same node, or through the task's own node.
     const flows = [
-      { from: 40_201, first: H1, second: H1 },
-      { from: 40_202, first: H2, second: H3 },
-      { from: 40_203, first: lan6(H1), second: lan6(H1) },
-      { from: 40_204, first: lan6(H2), second: lan6(H3) },
+      { from: own.clientPort(), first: H1, second: H1 },
+      { from: own.clientPort(), first: H2, second: H3 },
+      { from: own.clientPort(), first: lan6(H1), second: lan6(H1) },
+      { from: own.clientPort(), first: lan6(H2), second: lan6(H3) },
     ];
     const askAll = (entry: "first" | "second", port: number) =>
       Promise.all(
@@ -323,31 +309,33 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
         ),
       );
     const expected = [CLIENT, CLIENT, lan6(CLIENT), lan6(CLIENT)].map((seen) => `b2 ${seen}`);
-    for (const port of [REMOVED, KEPT]) mesh.publish(port, ["b2"], ["udp"]);
+    for (const port of [removed, kept]) mesh.publish(port, ["b2"], ["udp"]);
     await mesh.apply();
-    assert.deepEqual(await askAll("first", REMOVED), expected);
-    mesh.services.delete(REMOVED);
+    assert.deepEqual(await askAll("first", removed), expected);
+    mesh.unpublish(removed);
     await mesh.apply();
-    assert.deepEqual(await askAll("second", KEPT), expected);
+    assert.deepEqual(await askAll("second", kept), expected);
   });
 
   it("over UDP moves to another task as soon as another service has the port", async () => {
-    mesh.publish(GIVEN, ["a1"]);
+    const port = own.port();
+    mesh.publish(port, ["a1"]);
     await mesh.apply();
-    const ask = { protocol: "udp", address: H1, port: GIVEN, from: 40_053 } as const;
+    const ask = { protocol: "udp", address: H1, port, from: own.clientPort() } as const;
     assert.equal(await client.ask(ask), `a1 ${CLIENT}`);
-    mesh.publish(GIVEN + 1, ["a1"]);
-    mesh.publish(GIVEN, ["b2"]);
+    mesh.publish(own.port(), ["a1"]);
+    mesh.publish(port, ["b2"]);
     await mesh.apply();
     assert.equal(await client.ask(ask), `b2 ${CLIENT}`);
   });
 
   it("over UDP from a container to the outside continues when the mesh publishes the same port", async () => {
-    await client.call({ call: "serveHeld", name: "world", port: WORLD });
-    const ask = { protocol: "udp", address: CLIENT, port: WORLD, deadlineMs: 60_000 } as const;
+    const port = own.port();
+    await client.call({ call: "serveHeld", name: "world", port });
+    const ask = { protocol: "udp", address: CLIENT, port, deadlineMs: 60_000 } as const;
     const answers = container.call({ call: "askTwice", name: "out", ...ask });
-    await until(async () => (await heldFlows(WORLD, "IPv4")) === 1, { what: "the question" });
-    mesh.publish(WORLD, ["a1"]);
+    await until(async () => (await heldFlows(port, "IPv4")) === 1, { what: "the question" });
+    mesh.publish(port, ["a1"]);
     await mesh.apply();
     await client.call({ call: "answerHeld", datagrams: 1 });
     await container.call({ call: "sayAgain", name: "out" });
@@ -355,34 +343,34 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
     assert.deepEqual(await answers, ["world late", "world late"]);
   });
 
-  for (const [name, task, address, next] of [
+  for (const [where, task, address, next] of [
     ["a local task", "a1", "10.255.0.10", "b2"],
     ["a remote task", "b2", "10.255.0.11", "a1"],
   ] as const) {
-    it(`that ${name} has reset at its end can be opened again from the same port, to another task`, async () => {
-      mesh.publish(ENDING, [task]);
+    it(`that ${where} has reset at its end can be opened again from the same port, to another task`, async () => {
+      const [ask, name] = [ownRequest(), own.name("ending")];
+      mesh.publish(ask.port, [task]);
       await mesh.apply();
-      const ask = { protocol: "tcp", address: H1, port: ENDING, from: 42_000 } as const;
-      await client.call({ call: "open", name: "ending", ...ask });
-      const ended = client.call({ call: "ended", name: "ending" });
+      await client.call({ call: "open", name, ...ask });
+      const ended = client.call({ call: "ended", name });
       await mesh.place(task).call({ call: "resetServed" });
       assert.equal(await ended, "ECONNRESET");
       // The task ends before the forwarding host knows it.
       await lab.host("h1").run("ip", "route", "del", address);
-      const answer = client.ask({ ...ask, deadlineMs: 60_000 });
-      const isAsking = async () => (await opening(client)).some((line) => line.includes(":42000"));
+      own.defer(() => lab.host("h1").audit());
+      const answer = client.ask(ask);
+      const isAsking = async () =>
+        (await opening(client)).some((line) => line.includes(`:${ask.from}`));
       await until(isAsking, { what: "the first SYN to be left unanswered" });
-      mesh.publish(ENDING, [next]);
+      mesh.publish(ask.port, [next]);
       await mesh.apply();
       assert.equal(await answer, `${next} ${CLIENT}`);
-      await lab.host("h1").audit();
     });
   }
 
   it("to a dead host is reset without traffic, and can be opened again from the same port", async () => {
-    // A task ends when no service has it, and earlier tests have published this one.
-    mesh.services.clear();
-    mesh.publish(DOOMED, ["c3"]);
+    const port = own.port();
+    mesh.publish(port, ["c3"]);
     await mesh.apply();
     const entry = lab.host("h1");
     const clients = [
@@ -395,18 +383,20 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
       { place: lab.host("h2").place, address: lan6(H1) },
     ];
     const ends = await Promise.all(
-      clients.map(async ({ place, address }, index) => {
-        const name = `doomed ${index}`;
-        const ask = { protocol: "tcp", address, port: DOOMED, from: 41_000 + index } as const;
+      clients.map(async ({ place, address }) => {
+        const name = own.name("doomed");
+        const ask = { protocol: "tcp", address, port, from: own.clientPort() } as const;
         await place.call({ call: "open", name, ...ask });
         return { place, ask, ended: place.call({ call: "ended", name }) };
       }),
     );
-    await lab.host("h3").run("ip", "link", "set", "eth0", "down");
-    mesh.publish(DOOMED, []);
+    const dead = lab.host("h3");
+    await lab.setConnected(dead, false);
+    own.defer(() => lab.setConnected(dead, true));
+    mesh.publish(port, []);
     await mesh.apply();
     for (const { ask, ended } of ends) assert.equal(await ended, "ECONNRESET", ask.address);
-    mesh.publish(DOOMED, ["a1"]);
+    mesh.publish(port, ["a1"]);
     await mesh.apply();
     for (const { place, ask } of ends.filter((end) => end.place !== entry.place)) {
       assert.match(await place.ask(ask), /^a1 /, ask.address);
@@ -414,16 +404,19 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
   });
 
   describe("with an uplink of 1,400 bytes", () => {
-    before(async () => {
+    before(() => setMTU(1_400));
+    after(() => setMTU(1_500));
+
+    async function setMTU(mtu: number): Promise<void> {
       const lan = client.namespace.replace(/client$/, "lan");
-      await inNamespace(lan, ["ip", "link", "set", "p200", "mtu", "1400"]);
-      await inNamespace(client.namespace, ["ip", "link", "set", "eth0", "mtu", "1400"]);
+      await inNamespace(lan, ["ip", "link", "set", "p200", "mtu", `${mtu}`]);
+      await inNamespace(client.namespace, ["ip", "link", "set", "eth0", "mtu", `${mtu}`]);
       for (const host of lab.hosts) {
-        await host.run("ip", "link", "set", "eth0", "mtu", "1400", "up");
+        await host.run("ip", "link", "set", "eth0", "mtu", `${mtu}`);
         await host.audit();
-        assert.match(await host.run("ip", "link", "show", "weft0"), /mtu 1350/);
+        assert.match(await host.run("ip", "link", "show", "weft0"), new RegExp(`mtu ${mtu - 50} `));
       }
-    });
+    }
 
     for (const [fragments, told] of [
       ["anywhere", []],
@@ -431,7 +424,7 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
       ["never", [1_372, 1_400, 3_000]],
     ] as const) {
       it(`delivers large datagrams that may be fragmented ${fragments}, or reports an error to the sender`, async () => {
-        const port = BIG + FRAGMENTS[fragments];
+        const port = own.port();
         mesh.publish(port, ["b2"]);
         repoint(port, port);
         await mesh.apply();
@@ -448,6 +441,12 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
       });
     }
   });
+
+  /** A request with ports of its own. A node remembers a refusal of a client's port for 10 s, and passes a second one on. */
+  function ownRequest() {
+    const ports = { port: own.port(), from: own.clientPort() };
+    return { protocol: "tcp", address: H1, ...ports, deadlineMs: 60_000 } as const;
+  }
 
   /** Returns the number of refusals that the task has sent after this call. */
   async function refusalsBy(task: string): Promise<() => Promise<number>> {
@@ -469,37 +468,45 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
 
   it("follows a floating address in a planned move, and after the death of its holder", async () => {
     const [h1, h2, h3] = [lab.host("h1"), lab.host("h2"), lab.host("h3")];
-    // An earlier test took this link down, which removed its IPv6 address.
-    await h3.run("ip", "address", "replace", `${lan6(h3.address)}/64`, "dev", "eth0", "nodad");
     // Moved entries have the host's timeouts.
-    for (const host of lab.hosts)
-      await host.run(
-        "sysctl",
-        "-qw",
-        `net.netfilter.nf_conntrack_tcp_timeout_established=${DAY_S}`,
-      );
-    mesh.publish(FOLLOWING, ["a1"]);
-    const service = mesh.services.get(FOLLOWING);
+    await setTimeouts(DAY_S, "established");
+    own.defer(() => setTimeouts(SHORT_S, "established"));
+    const [port, floating] = [own.port(), lanPair(own.floatingNumber())];
+    mesh.publish(port, ["a1"]);
+    const service = mesh.services.get(port);
     assert(service !== undefined);
-    mesh.services.set(FOLLOWING, { ...service, floating: FLOATING });
+    mesh.services.set(port, { ...service, floating });
     await mesh.apply();
-    const moves = await Moves.begin(lab, mesh, client.namespace);
-    const sayAll = () => Promise.all(FLOATING.map((name) => client.call({ call: "say", name })));
-    for (const address of FLOATING) {
+    const moves = await Moves.begin(mesh, client.namespace, floating);
+    own.defer(() => moves.end());
+    const sayAll = () => Promise.all(floating.map((name) => client.call({ call: "say", name })));
+    for (const address of floating) {
       await moves.hold(h1, address);
-      await client.call({ call: "open", name: address, protocol: "tcp", address, port: FOLLOWING });
+      await client.call({ call: "open", name: own.name(address), protocol: "tcp", address, port });
     }
     const answers = await sayAll();
     await moves.move(h1, h2);
     assert.deepEqual(await sayAll(), answers);
     await moves.failOver(h2, h3);
     assert.deepEqual(await sayAll(), answers);
-    await moves.reconnect(h2);
   });
 
   it("passes an audit although packets have added set elements", async () => {
+    const ask = ownRequest();
+    mesh.publish(ask.port, ["b2"]);
+    repoint(ask.port, CLOSED_PORT);
+    await mesh.apply();
+    assert.equal(await client.ask(ask), "ECONNREFUSED");
     for (const host of lab.hosts) assert.deepEqual(await host.audit(), []);
   });
+
+  /** Sets the hosts' own timeouts of conntrack for these states of TCP. */
+  async function setTimeouts(seconds: number, ...states: readonly string[]): Promise<void> {
+    const settings = states.map(
+      (state) => `net.netfilter.nf_conntrack_tcp_timeout_${state}=${seconds}`,
+    );
+    for (const host of lab.hosts) await host.run("sysctl", "-qw", ...settings);
+  }
 
   function repoint(publishedPort: number, targetPort: number): void {
     const service = mesh.services.get(publishedPort);
@@ -510,9 +517,14 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
     mesh.services.set(publishedPort, { ...service, ports, endpoints });
   }
 
-  /** Waits until all of the client's connections in this state have at least this remaining lifetime. */
-  async function ofAge(host: "h1" | "h2" | "h3", state: RegExp, secondsMin: number): Promise<void> {
-    const list = ["conntrack", "-L", "-p", "tcp", "-s", CLIENT];
+  /** Waits until the connection from this port has this state, and at least this remaining lifetime. */
+  async function ofAge(
+    host: "h1" | "h2",
+    from: number,
+    state: RegExp,
+    secondsMin: number,
+  ): Promise<void> {
+    const list = ["conntrack", "-L", "-p", "tcp", "--orig-port-src", `${from}`];
     const look = async () => {
       const flows = (await lab.host(host).run(...list)).split("\n");
       const lines = flows.filter((line) => state.test(line));

@@ -1,6 +1,6 @@
 /** The datapath repairs the usual kinds of damage by itself, and connections continue. `slow/` has the rare kinds. */
-import { after, before, describe, it } from "node:test";
-import { B2, type HealingMesh, healingMesh } from "./datapath/healing.ts";
+import { after, afterEach, before, describe, it } from "node:test";
+import { B2, type HealingMesh, healingMesh, ownDamage } from "./datapath/healing.ts";
 import { Lab, whyNot } from "./datapath/lab.ts";
 
 const DAMAGES: readonly (readonly [what: string, ...commands: string[]])[] = [
@@ -14,6 +14,7 @@ const DAMAGES: readonly (readonly [what: string, ...commands: string[]])[] = [
 describe("a damaged mesh", { skip: whyNot() }, () => {
   let lab: Lab;
   let healing: HealingMesh;
+  ownDamage(afterEach, () => healing);
 
   before(async () => {
     lab = await Lab.make();

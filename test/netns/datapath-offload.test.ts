@@ -1,13 +1,14 @@
 /** Established connections skip the host's rules, but begin and end like others. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { after, before, describe, it } from "node:test";
+import { after, afterEach, before, describe, it } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
 import { NODE } from "../../src/lab/node-command.ts";
 import { until } from "../../src/lab/until.ts";
 import { isLinuxSince, noFastPath } from "../support/kernel-release.ts";
 import { CLIENT, type Host, inNamespace, Lab, lan6, type Place, whyNot } from "./datapath/lab.ts";
 import { Mesh, TARGET_PORT } from "./datapath/mesh.ts";
+import { ownPorts } from "./datapath/own-ports.ts";
 
 const H1 = "192.168.99.100";
 const H2 = "192.168.99.101";
@@ -17,10 +18,6 @@ const TASKS = [
 ] as const;
 const LOCAL = 8080;
 const REMOTE = 8081;
-/** For a service that moves. */
-const MOVING = 8082;
-/** The port of a client that connects through two nodes. */
-const CLIENT_PORT = 45_123;
 const WAYS = [H1, lan6(H1)].flatMap((address) => [
   { task: "a local task", port: LOCAL, address },
   { task: "a remote task", port: REMOTE, address },
@@ -47,6 +44,7 @@ describe("an established connection", { skip: whyNot() || noFastPath() }, () => 
   let lab: Lab;
   let mesh: Mesh;
   let client: Place;
+  const own = ownPorts(afterEach, () => mesh);
 
   before(async () => {
     lab = await Lab.make();
@@ -69,17 +67,14 @@ describe("an established connection", { skip: whyNot() || noFastPath() }, () => 
 
   it("to a remote task carries a stream that is cut into segments and combined again", async () => {
     await lab.setWire(true);
-    try {
-      const echo = { protocol: "tcp", address: H1, port: REMOTE, bytes: MUCH } as const;
-      assert.equal(await client.call({ call: "echo", ...echo }), MUCH);
-    } finally {
-      await lab.setWire(false);
-    }
+    own.defer(() => lab.setWire(false));
+    const echo = { protocol: "tcp", address: H1, port: REMOTE, bytes: MUCH } as const;
+    assert.equal(await client.call({ call: "echo", ...echo }), MUCH);
   });
 
   for (const { task, port, address } of WAYS) {
     it(`to ${task} by ${address} skips rules that would drop it`, async () => {
-      const name = `${port} ${address}`;
+      const name = own.name("kept");
       const kept = { name, protocol: "tcp", address, port } as const;
       await client.call({ call: "open", ...kept });
       // The first answer registers the task's port with the offload.
@@ -97,8 +92,7 @@ describe("an established connection", { skip: whyNot() || noFastPath() }, () => 
 
   for (const { task, port, address } of WAYS) {
     it(`to ${task} by ${address} skips the rules although each packet has data`, async () => {
-      const name = `busy ${port} ${address}`;
-      const from = CLIENT_PORT + 3;
+      const [name, from] = [own.name("busy"), own.clientPort()];
       await client.call({ call: "open", name, protocol: "tcp", address, port, from });
       for (let request = 0; request < BUSY_REQUESTS; request++)
         await client.call({ call: "say", name });
@@ -107,10 +101,9 @@ describe("an established connection", { skip: whyNot() || noFastPath() }, () => 
     });
   }
 
-  for (const [index, { task, port, address }] of WAYS.entries()) {
+  for (const { task, port, address } of WAYS) {
     it(`to ${task} by ${address} shows the rules only its handshake`, async () => {
-      const from = CLIENT_PORT + 6 + index;
-      const name = `new ${from}`;
+      const [name, from] = [own.name("new"), own.clientPort()];
       // The first answer registers the task's port with the offload.
       await client.call({ call: "echo", protocol: "tcp", address, port, bytes: 1 });
       await client.call({ call: "open", name, protocol: "tcp", address, port, from });
@@ -134,7 +127,7 @@ describe("an established connection", { skip: whyNot() || noFastPath() }, () => 
 
   it("over UDP lasts as long as the host's own timeout says", async () => {
     const host = lab.host("h1");
-    const from = CLIENT_PORT + 20;
+    const from = own.clientPort();
     const flow = ["-p", "udp", "--orig-port-src", `${from}`] as const;
     const keptS = async () => {
       await client.ask({ protocol: "udp", address: H1, port: LOCAL, from });
@@ -145,23 +138,29 @@ describe("an established connection", { skip: whyNot() || noFastPath() }, () => 
       await host.run("sysctl", "-qw", setting);
       await mesh.apply();
     };
-    try {
-      await setTimeoutTo(600);
-      // Conntrack uses this timeout after the flow's first two seconds.
-      await until(async () => (await keptS()) > 300, { what: "the longer timeout" });
-      await setTimeoutTo(1_800);
-      assert.ok((await keptS()) > 600);
-    } finally {
-      await setTimeoutTo(120);
-    }
+    own.defer(() => setTimeoutTo(120));
+    await setTimeoutTo(600);
+    // Conntrack uses this timeout after the flow's first two seconds.
+    await until(async () => (await keptS()) > 300, { what: "the longer timeout" });
+    await setTimeoutTo(1_800);
+    assert.ok((await keptS()) > 600);
   });
 
   /** The number of answers to two datagrams of one flow. The second one is sent while the rules drop everything. */
   async function askedPastRules(port: number, address: string): Promise<number> {
-    const name = `${port} ${address}`;
-    const ask = { protocol: "udp", address, port, deadlineMs: 3_000 } as const;
+    const [name, from] = [own.name("twice"), own.clientPort()];
+    const ask = { protocol: "udp", address, port, from, deadlineMs: 3_000 } as const;
     const answers = client.call({ call: "askTwice", name, ...ask });
-    const list = ["conntrack", "-L", "-p", "udp", "--orig-port-dst", `${port}`] as const;
+    const list = [
+      "conntrack",
+      "-L",
+      "-p",
+      "udp",
+      "--orig-dst",
+      address,
+      "--sport",
+      `${from}`,
+    ] as const;
     const isAnswered = async () => /bytes=\d+ src=/.test(await lab.host("h1").run(...list));
     await until(isAnswered, { what: "the first answer" });
     await Promise.all(lab.hosts.map(dropAll));
@@ -174,32 +173,28 @@ describe("an established connection", { skip: whyNot() || noFastPath() }, () => 
   }
 
   // With a fault of the tunnel, the programs find flows as on kernels that cannot search conntrack's zones.
-  for (const [how, ofFamily, tunnelBroken, first] of [
-    ["over IPv4", (address: string) => address, false, CLIENT_PORT],
-    ["over IPv6", lan6, false, CLIENT_PORT],
-    ["through the VXLAN device", (address: string) => address, true, CLIENT_PORT + 30],
+  for (const [how, ofFamily, tunnelBroken] of [
+    ["over IPv4", (address: string) => address, false],
+    ["over IPv6", lan6, false],
+    ["through the VXLAN device", (address: string) => address, true],
   ] as const) {
-    it(`${how} is not confused with another one that conntrack has given its client's port`, async (t) => {
-      const setFault = async (isFaulty: boolean) => {
-        mesh.tunnelBroken = isFaulty;
-        await mesh.apply();
-      };
-      await setFault(tunnelBroken);
-      t.after(() => setFault(false));
+    it(`${how} is not confused with another one that conntrack has given its client's port`, async () => {
+      if (tunnelBroken) await breakTunnel();
       const open = async (address: string, from: number) => {
         const kept = { protocol: "tcp", address: ofFamily(address), port: REMOTE, from } as const;
-        const name = `${address} ${from}`;
+        const name = own.name("same port");
         const answer = await client.call({ call: "open", name, ...kept });
         assert.equal(await client.call({ call: "say", name }), answer);
-        return Number(String(answer).split(" ").at(-1));
+        return { name, seenFrom: Number(String(answer).split(" ").at(-1)) };
       };
-      assert.equal(await open(H2, first), first);
+      const first = own.clientPort();
+      assert.equal((await open(H2, first)).seenFrom, first);
       // The task has a connection from this port already, so conntrack assigns another one.
-      const given = await open(H1, first);
+      const { name, seenFrom: given } = await open(H1, first);
       assert.notEqual(given, first);
-      assert.notEqual(await open(H1, given), given);
+      assert.notEqual((await open(H1, given)).seenFrom, given);
       for (let request = 0; request < BUSY_REQUESTS; request++)
-        await client.call({ call: "say", name: `${H1} ${first}` });
+        await client.call({ call: "say", name });
       const flow = await flowsOf(lab.host("h2"), "--reply-port-dst", `${given}`);
       if (isLinuxSince(6, 11) && !tunnelBroken) assert.equal(mostPackets(flow), 2, flow);
       else assert.ok(mostPackets(flow) < BUSY_REQUESTS, flow);
@@ -211,8 +206,8 @@ describe("an established connection", { skip: whyNot() || noFastPath() }, () => 
     ["IPv6", lan6(H1)],
   ] as const) {
     it(`over ${family} is kept for seconds only after a reset by either end`, async () => {
-      const from = CLIENT_PORT + 4;
-      const kept = { name: `reset ${family}`, protocol: "tcp", address, port: REMOTE } as const;
+      const from = own.clientPort();
+      const kept = { name: own.name("reset"), protocol: "tcp", address, port: REMOTE } as const;
       const resets = [
         () => mesh.place("b2").call({ call: "resetServed" }),
         () => client.call({ call: "reset", name: kept.name }),
@@ -230,15 +225,15 @@ describe("an established connection", { skip: whyNot() || noFastPath() }, () => 
     });
 
     it(`over ${family} leaves its client's port to the next one, which may reach another task`, async () => {
-      mesh.publish(MOVING, ["b2"]);
+      const [port, from] = [own.port(), own.clientPort()];
+      mesh.publish(port, ["b2"]);
       await mesh.apply();
-      const from = CLIENT_PORT + 2;
-      const kept = { name: `moving ${family}`, protocol: "tcp", address, port: MOVING } as const;
+      const kept = { name: own.name("moving"), protocol: "tcp", address, port } as const;
       assert.match(String(await client.call({ call: "open", ...kept, from })), /^b2 /);
       await client.call({ call: "say", name: kept.name });
       await mesh.place("b2").call({ call: "closeServed" });
       assert.equal(await client.call({ call: "ended", name: kept.name }), "closed");
-      mesh.publish(MOVING, ["a1", "b2:draining"]);
+      mesh.publish(port, ["a1", "b2:draining"]);
       await mesh.apply();
       assert.match(await client.ask({ ...kept, from }), /^a1 /);
     });
@@ -278,7 +273,7 @@ describe("an established connection", { skip: whyNot() || noFastPath() }, () => 
   });
 
   it("skips the rules for the tunnel, until a peer gets no packets through it", async () => {
-    const name = "tunnel";
+    const name = own.name("tunnel");
     await client.call({ call: "open", name, protocol: "tcp", address: H1, port: REMOTE });
     const before = await client.call({ call: "say", name });
     const ask = (protocol: "tcp" | "udp", deadlineMs: number) =>
@@ -297,8 +292,7 @@ describe("an established connection", { skip: whyNot() || noFastPath() }, () => 
           assert.match(await ask(protocol, 20_000), /^b2 /);
         }
       }
-      mesh.tunnelBroken = true;
-      await mesh.apply();
+      await breakTunnel();
       for (const protocol of ["tcp", "udp"] as const) {
         assert.match(await ask(protocol, 300), silence);
       }
@@ -318,13 +312,10 @@ describe("an established connection", { skip: whyNot() || noFastPath() }, () => 
     // The route leads nowhere until the host knows its neighbour.
     await client.call({ call: "echo", protocol: "tcp", address: H1, port: LOCAL, bytes: 1 });
     await host.run("ip", "route", "add", "default", "via", CLIENT);
-    try {
-      for (const port of [LOCAL, REMOTE]) {
-        const echo = { protocol: "tcp", address: "127.0.0.1", port, bytes: MUCH } as const;
-        assert.equal(await host.place.call({ call: "echo", ...echo }), MUCH);
-      }
-    } finally {
-      await host.run("ip", "route", "delete", "default");
+    own.defer(() => host.run("ip", "route", "delete", "default"));
+    for (const port of [LOCAL, REMOTE]) {
+      const echo = { protocol: "tcp", address: "127.0.0.1", port, bytes: MUCH } as const;
+      assert.equal(await host.place.call({ call: "echo", ...echo }), MUCH);
     }
   });
 
@@ -336,9 +327,9 @@ describe("an established connection", { skip: whyNot() || noFastPath() }, () => 
     await host.run("ip", "route", "add", `${address}/32`, "dev", "up1");
     await mesh.apply();
     for (const port of [LOCAL, REMOTE]) {
-      await place.call({ call: "open", name: `${port}`, protocol: "tcp", address: H1, port });
-      for (let request = 0; request < 3; request++)
-        await place.call({ call: "say", name: `${port}` });
+      const name = own.name("far");
+      await place.call({ call: "open", name, protocol: "tcp", address: H1, port });
+      for (let request = 0; request < 3; request++) await place.call({ call: "say", name });
     }
     const areKept = async () => {
       const flows = await host.run("conntrack", "-L", "-p", "tcp", "--orig-src", address);
@@ -353,23 +344,30 @@ describe("an established connection", { skip: whyNot() || noFastPath() }, () => 
     const host = lab.host("h1");
     await host.run("ip", "address", "add", "10.8.0.2/24", "dev", "up2");
     await host.run("ip", "route", "add", "default", "via", CLIENT);
+    own.defer(() => host.run("ip", "route", "delete", "default"));
     await host.run("ip", "route", "add", `${address}/32`, "dev", "up2", "table", "200");
     await host.run("ip", "rule", "add", "fwmark", "2/2", "lookup", "200", "priority", "500");
+    own.defer(() => host.run("ip", "rule", "delete", "priority", "500"));
     await host.run("sysctl", "-qw", "net.ipv4.conf.up2.rp_filter=2");
     await host.run("nft", MARKS);
+    own.defer(() => host.run("nft", "delete", "table", "inet", "marks"));
     await mesh.apply();
-    try {
-      for (const port of [LOCAL, REMOTE]) {
-        // The default route leads nowhere until the host knows its neighbour.
-        await client.call({ call: "echo", protocol: "tcp", address: H1, port, bytes: 1 });
-        assert.match(await place.ask({ protocol: "tcp", address: H1, port }), / 203\.0\.113\.9$/);
-      }
-    } finally {
-      await host.run("nft", "delete", "table", "inet", "marks");
-      await host.run("ip", "rule", "delete", "priority", "500");
-      await host.run("ip", "route", "delete", "default");
+    for (const port of [LOCAL, REMOTE]) {
+      // The default route leads nowhere until the host knows its neighbour.
+      await client.call({ call: "echo", protocol: "tcp", address: H1, port, bytes: 1 });
+      assert.match(await place.ask({ protocol: "tcp", address: H1, port }), / 203\.0\.113\.9$/);
     }
   });
+
+  /** The hosts learn that a peer gets no packets through the tunnel. */
+  async function breakTunnel(): Promise<void> {
+    const set = (isBroken: boolean) => {
+      mesh.tunnelBroken = isBroken;
+      return mesh.apply();
+    };
+    own.defer(() => set(false));
+    await set(true);
+  }
 
   /** A client with this address behind another link of h1. */
   async function joined(link: string, address: string): Promise<Place> {
@@ -393,7 +391,7 @@ describe("an established connection", { skip: whyNot() || noFastPath() }, () => 
   ] as const) {
     it(`follows the host's own routing rules for ${packets}`, async () => {
       const host = lab.host("h1");
-      const kept = { name: packets, protocol: "tcp", address: H1, port: LOCAL } as const;
+      const kept = { name: own.name(packets), protocol: "tcp", address: H1, port: LOCAL } as const;
       await client.call({ call: "open", ...kept });
       const before = await client.call({ call: "say", name: kept.name });
       const rule = `${selector} priority 900 blackhole`.split(" ");
@@ -425,26 +423,24 @@ describe("an established connection", { skip: whyNot() || noFastPath() }, () => 
       "priority 32764 lookup main suppress_prefixlength 0",
       "priority 32765 not fwmark 51820 lookup 51820",
     ].map((rule) => rule.split(" "));
-    for (const rule of rules) await host.run("ip", "rule", "add", ...rule);
+    for (const rule of rules) {
+      await host.run("ip", "rule", "add", ...rule);
+      own.defer(() => host.run("ip", "rule", "delete", ...rule));
+    }
     await host.audit();
-    const kept = { name: "vpn", protocol: "tcp", address: H1, port: REMOTE } as const;
+    const kept = { name: own.name("vpn"), protocol: "tcp", address: H1, port: REMOTE } as const;
     await client.call({ call: "open", ...kept });
     const before = await client.call({ call: "say", name: kept.name });
     await dropAll(host);
-    try {
-      assert.equal(await client.call({ call: "say", name: kept.name }), before);
-    } finally {
-      await dropNothing(host);
-      for (const rule of rules) await host.run("ip", "rule", "delete", ...rule);
-    }
+    own.defer(() => dropNothing(host));
+    assert.equal(await client.call({ call: "say", name: kept.name }), before);
   });
 
   it("passes the rules on a host with IPsec policies, which only the host's hooks apply", async () => {
     const host = lab.host("h1");
     const policy = ["src", "203.0.113.1", "dst", "203.0.113.2", "dir", "out"] as const;
-    const [name, from] = ["ipsec", CLIENT_PORT + 40];
+    const [name, from] = [own.name("ipsec"), own.clientPort()];
     await client.call({ call: "open", name, protocol: "tcp", address: H1, port: LOCAL, from });
-    // Connections of earlier tests may still send packets.
     const chain = `type filter hook forward priority -5; tcp sport ${from} counter;`;
     await host.run("nft", `table inet mine { chain forward { ${chain} }; }`);
     const counted = async () =>
@@ -454,14 +450,11 @@ describe("an established connection", { skip: whyNot() || noFastPath() }, () => 
       await client.call({ call: "say", name });
       return (await counted()) === before;
     };
-    try {
-      await until(skipsRules, { what: "a request that skips the rules" });
-      await host.run("ip", "xfrm", "policy", "add", ...policy);
-      assert.equal(await skipsRules(), false);
-      await host.run("ip", "xfrm", "policy", "delete", ...policy);
-    } finally {
-      await dropNothing(host);
-    }
+    own.defer(() => dropNothing(host));
+    await until(skipsRules, { what: "a request that skips the rules" });
+    await host.run("ip", "xfrm", "policy", "add", ...policy);
+    own.defer(() => host.run("ip", "xfrm", "policy", "delete", ...policy));
+    assert.equal(await skipsRules(), false);
   });
 
   it("skips the rules on a kernel without the newest hook too", async () => {
@@ -473,7 +466,7 @@ describe("an established connection", { skip: whyNot() || noFastPath() }, () => 
     const filters = async () => await host.run("tc", "filter", "show", "dev", "eth0", "ingress");
     assert.match(await filters(), /weft_client/);
     for (const port of [LOCAL, REMOTE]) {
-      const name = `older ${port}`;
+      const name = own.name("older");
       await client.call({ call: "open", name, protocol: "tcp", address: H1, port });
       const before = await client.call({ call: "say", name });
       await dropAll(host);

@@ -9,9 +9,8 @@ import { until } from "../../src/lab/until.ts";
 import { CLIENT, LAN, Lab, lan6, whyNot } from "./datapath/lab.ts";
 import { Overlays } from "./datapath/overlays.ts";
 import type { Received } from "./datapath/streams.ts";
-import { FLOATING } from "./floating/moves.ts";
 import { answersToNew, EACH_CHANGE, isRight, randomSteps, type Step } from "./udp-flows/model.ts";
-import { H1, PORT, Scene, streamsOf } from "./udp-flows/scene.ts";
+import { FLOATING, H1, PORT, Scene, streamsOf } from "./udp-flows/scene.ts";
 
 const SEED = Number(process.env["SEED"] ?? 1);
 const STEPS = Number(process.env["UDP_FLOW_STEPS"] ?? 12);

@@ -416,7 +416,9 @@ function askTwice(ask: Ask & { name: string }): Promise<string[]> {
       answers.push(data.toString().trim().split(" ").slice(0, 2).join(" "));
       if (answers.length === 2) finish();
     });
-    socket.bind(0, () => socket.connect(ask.port, ask.address, () => socket.send("?\n")));
+    socket.bind(ask.from ?? 0, () =>
+      socket.connect(ask.port, ask.address, () => socket.send("?\n")),
+    );
   });
 }
 

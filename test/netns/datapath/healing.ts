@@ -1,8 +1,10 @@
 /** A mesh with open connections, whose first host watches its kernel. Tests damage that host. */
 import assert from "node:assert/strict";
 import { until } from "../../../src/lab/until.ts";
+import { type Hook, OwnState } from "../../support/own-state.ts";
 import { CLIENT, type Host, inNamespace, type Lab } from "./lab.ts";
 import { Mesh } from "./mesh.ts";
+import { removePorts } from "./own-ports.ts";
 
 export const H1 = "192.168.99.100";
 export const B2 = "10.255.0.11";
@@ -36,6 +38,7 @@ export async function healingMesh(lab: Lab) {
     const to = { protocol: "tcp", address: H1, port } as const;
     firstAnswers.push(await client.call({ call: "open", name: `outlasting-${port}`, ...to }));
   }
+  await host.rest();
   const isSound = async () => (await stateOf(host)) === sound;
 
   async function untilSound(): Promise<void> {
@@ -50,7 +53,6 @@ export async function healingMesh(lab: Lab) {
   /** Runs the commands. Then the host must repair itself, and new and open connections must work. */
   async function survives(commands: readonly string[]): Promise<void> {
     const engine = await inNamespace(host.namespace, ["iptables-save"]);
-    await host.rest();
     for (const command of commands) await host.run(...command.split(" "));
     // A flush removes the Engine's rules too. Here the test restores them.
     if (commands.includes("nft flush ruleset")) {
@@ -66,6 +68,16 @@ export async function healingMesh(lab: Lab) {
   }
 
   return { mesh, client, host, isSound, untilSound, survives };
+}
+
+/** After each test, the host is sound and no audit is due. So a repair in the next test is caused by that test's damage. */
+export function ownDamage(hook: Hook, healingOf: () => HealingMesh): OwnState {
+  return new OwnState(hook, async (owned) => {
+    const { mesh, host, untilSound } = healingOf();
+    await removePorts(mesh, owned);
+    await untilSound();
+    await host.rest();
+  });
 }
 
 /** Missing and additional lines in comparison with the undamaged state. */

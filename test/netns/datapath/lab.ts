@@ -33,7 +33,7 @@ const PREFIX = "dpt";
 const LEFT_BEHIND = new RegExp(`^${PREFIX}(\\d+)-[\\w-]+`, "gm");
 const NAMES = ["h1", "h2", "h3"] as const;
 /**
- * Tests choose their clients' own ports from 40000 to 45999, which the kernel gives to no other socket. Reserved ports
+ * Tests choose their clients' own ports below 46000, which the kernel gives to no other socket. Reserved ports
  * within the kernel's range would not do: each socket whose search begins there gets the first port after them.
  */
 const NEW_NAMESPACE = `
@@ -44,6 +44,12 @@ exec ip link set lo up`;
 export function lan6(address: string): string {
   return `2001:db8:99::${address.split(".").at(-1)}`;
 }
+
+/** The IPv4 and the IPv6 address with this last number. */
+export function lanPair(number: number): readonly [string, string] {
+  return [`${LAN}.${number}`, lan6(`${LAN}.${number}`)];
+}
+
 export type HostName = (typeof NAMES)[number];
 
 /** The reason why these tests cannot run, or false. */
@@ -305,6 +311,10 @@ export class Lab implements AsyncDisposable {
 
   get hosts(): Host[] {
     return [...this.#hosts.values()];
+  }
+
+  get places(): readonly Place[] {
+    return this.#places;
   }
 
   /** A host on the LAN outside the cluster. */

@@ -86,6 +86,16 @@ export class Mesh {
     if (service !== undefined) this.services.set(port, { ...service, awaited: true });
   }
 
+  /** Removes a port from the mesh and from the hosts. */
+  unpublish(port: number): void {
+    this.services.delete(port);
+    for (const [host, ports] of this.hostPorts)
+      this.hostPorts.set(
+        host,
+        ports.filter(({ publishedPort }) => publishedPort !== port),
+      );
+  }
+
   /** Limits a port's clients and addresses. */
   limit(port: number, limits: Pick<MeshPort, "allowedSources" | "boundTo">): void {
     const service = this.services.get(port);

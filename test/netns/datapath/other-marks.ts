@@ -1,6 +1,7 @@
 /** The rules by which other programs read and write packet marks, with their default marks, masks and priorities. */
 import { hex, markLayout } from "../../../src/node/datapath/desired/rules/mark.ts";
 import { NFT_FROM_STDIN } from "../../support/nft-input.ts";
+import type { OwnState } from "../../support/own-state.ts";
 import { type Host, inNamespace } from "./lab.ts";
 
 const TAILSCALE = `
@@ -46,7 +47,10 @@ export async function changeWgQuickRules(host: Host, verb: "add" | "delete"): Pr
  * Counts the packets with a bit of Weft's mark, around each of iptables' tables. Other bits do not count, because the kernel's
  * own multicast reports have some: it keeps their spare room in the mark's field.
  */
-export async function countMarks(host: Host): Promise<() => Promise<readonly string[]>> {
+export async function countMarks(
+  host: Host,
+  own: OwnState,
+): Promise<() => Promise<readonly string[]>> {
   const isMarked = `meta mark & ${hex(markLayout().mask)} != 0`;
   const chains = ["prerouting", "input", "forward", "output", "postrouting"].flatMap((hook) =>
     [-500, -151, -149, -99, -1, 1, 101, 500].map(
@@ -55,6 +59,7 @@ export async function countMarks(host: Host): Promise<() => Promise<readonly str
     ),
   );
   await inNamespace(host.namespace, NFT_FROM_STDIN, `table inet seen {\n${chains.join("\n")}\n}`);
+  own.defer(() => host.run("nft", "delete", "table", "inet", "seen"));
   return async () => {
     const listed = await host.run("nft", "list", "table", "inet", "seen");
     return [...listed.matchAll(/chain (\S+) \{[^}]*counter packets [1-9]/g)].map(

@@ -1,4 +1,4 @@
-/** Three hosts with a task each, two floating addresses, and clients that keep their connections. */
+/** Three hosts with a task each, and clients that keep their connections. Each test has its own two floating addresses. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -6,10 +6,16 @@ import { join } from "node:path";
 import { killChild } from "../../../src/base/process/kill-child.ts";
 import { NODE } from "../../../src/lab/node-command.ts";
 import { until } from "../../../src/lab/until.ts";
-import { KEPT_CLIENT, KEPT_SERVER, KeptClients } from "../../support/kept/kept-clients.ts";
-import { CLIENT, type Host, inNamespace, LAN, Lab } from "../datapath/lab.ts";
+import {
+  type AddressPair,
+  KEPT_CLIENT,
+  KEPT_SERVER,
+  KeptClients,
+} from "../../support/kept/kept-clients.ts";
+import type { OwnState } from "../../support/own-state.ts";
+import { CLIENT, type Host, inNamespace, Lab, lanPair } from "../datapath/lab.ts";
 import { Mesh } from "../datapath/mesh.ts";
-import { FLOATING, Moves } from "./moves.ts";
+import { Moves } from "./moves.ts";
 
 export const PORT = 7007;
 const TARGET_PORT = 7;
@@ -20,23 +26,20 @@ const TASKS = [
 ] as const;
 
 export class FloatingLab implements AsyncDisposable {
-  readonly lab: Lab;
-  readonly clients: KeptClients;
-  readonly moves: Moves;
-  readonly #mesh: Mesh;
+  readonly mesh: Mesh;
+  readonly #client: string;
+  readonly #clients: KeptClients;
   readonly #started: AsyncDisposableStack;
-  #lastClient = 200;
 
   private constructor(
     mesh: Mesh,
-    moves: Moves,
+    client: string,
     clients: KeptClients,
     started: AsyncDisposableStack,
   ) {
-    this.lab = mesh.lab;
-    this.#mesh = mesh;
-    this.clients = clients;
-    this.moves = moves;
+    this.mesh = mesh;
+    this.#client = client;
+    this.#clients = clients;
     this.#started = started;
   }
 
@@ -54,31 +57,39 @@ export class FloatingLab implements AsyncDisposable {
     await Promise.all(
       TASKS.map(({ name }) => serve(started, mesh.place(name).namespace, TARGET_PORT, name)),
     );
-    await publish(mesh);
-    const moves = await Moves.begin(lab, mesh, namespace);
     const clients = await KeptClients.at(join(directory, "clients"));
-    return new FloatingLab(mesh, moves, clients, started.move());
+    return new FloatingLab(mesh, namespace, clients, started.move());
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#started.disposeAsync();
   }
 
-  /** Gives the clients another address, whose connections meet no socket or conntrack entry of an earlier test. */
-  async newClientAddress(): Promise<string> {
-    const address = `${LAN}.${++this.#lastClient}`;
-    await this.moves.onClient("ip", "address", "add", `${address}/24`, "dev", "eth0");
-    return address;
+  /**
+   * Gives a test two floating addresses at the first host, and two addresses for its clients. So its flows meet no socket,
+   * conntrack entry or timer of an earlier test.
+   */
+  async begin(own: OwnState): Promise<{ moves: Moves; clients: KeptClients }> {
+    const [addresses, sources] = [lanPair(own.floatingNumber()), lanPair(own.clientNumber())];
+    const changeSources = (verb: string, traits = "") => {
+      const lines = `address ${verb} ${sources[0]}/24 dev eth0\naddress ${verb} ${sources[1]}/64 dev eth0 ${traits}\n`;
+      return inNamespace(this.#client, ["ip", "-batch", "-"], lines);
+    };
+    await changeSources("add", "nodad");
+    own.defer(() => changeSources("delete"));
+    await publish(this.mesh, addresses);
+    const moves = await Moves.begin(this.mesh, this.#client, addresses);
+    own.defer(() => moves.end());
+    for (const address of addresses) await moves.hold(this.mesh.lab.host("h1"), address);
+    const clients = this.#clients.from(sources);
+    own.defer(() => clients.close());
+    own.defer(() => clients.endStreams());
+    return { moves, clients };
   }
 
-  /** Takes the task out of the mesh while `work` runs. */
-  async without<Result>(task: string, work: () => Promise<Result>): Promise<Result> {
-    await publish(this.#mesh, task);
-    try {
-      return await work();
-    } finally {
-      await publish(this.#mesh);
-    }
+  /** Takes the task out of the mesh until the next test begins. */
+  async endTask(task: string, { addresses }: Moves): Promise<void> {
+    await publish(this.mesh, addresses, task);
   }
 
   /** Starts a server on the host itself, with the host's name. */
@@ -87,7 +98,7 @@ export class FloatingLab implements AsyncDisposable {
   }
 }
 
-async function publish(mesh: Mesh, absent?: string): Promise<void> {
+async function publish(mesh: Mesh, floating: AddressPair, absent?: string): Promise<void> {
   mesh.publish(
     PORT,
     TASKS.map(({ name }) => name).filter((name) => name !== absent),
@@ -96,7 +107,7 @@ async function publish(mesh: Mesh, absent?: string): Promise<void> {
   for (const [port, service] of mesh.services) {
     const ports = service.ports.map((one) => ({ ...one, targetPort: TARGET_PORT }));
     const endpoints = service.endpoints.map((one) => ({ ...one, ipv6Ports }));
-    mesh.services.set(port, { ...service, ports, endpoints, floating: FLOATING });
+    mesh.services.set(port, { ...service, ports, endpoints, floating });
   }
   await mesh.apply();
 }

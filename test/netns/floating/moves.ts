@@ -2,11 +2,10 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { isOfIPv6 } from "../../../src/base/net/ip-address.ts";
 import { NO_INGRESS } from "../../../src/shared/mesh/mesh.ts";
-import { type Host, inNamespace, LAN, type Lab, lan6, SUBNET, SUBNET6 } from "../datapath/lab.ts";
+import type { AddressPair } from "../../support/kept/kept-clients.ts";
+import { type Host, inNamespace, type Lab, SUBNET, SUBNET6 } from "../datapath/lab.ts";
 import type { Mesh } from "../datapath/mesh.ts";
 import type { CutRequests } from "./handover-calls.ts";
-
-export const FLOATING = [`${LAN}.50`, lan6(`${LAN}.50`)] as const;
 
 export interface MoveHooks {
   /** Runs while both hosts are ready, and only the old one has the address. */
@@ -16,16 +15,22 @@ export interface MoveHooks {
 }
 
 export class Moves {
+  readonly addresses: AddressPair;
   readonly #lab: Lab;
   readonly #client: string;
 
-  private constructor(lab: Lab, client: string) {
+  private constructor(lab: Lab, client: string, addresses: AddressPair) {
+    this.addresses = addresses;
     this.#lab = lab;
     this.#client = client;
   }
 
   /** Gives the daemons the mesh as it is now. `client`: the namespace of the clients. */
-  static async begin(lab: Lab, { services }: Mesh, client: string): Promise<Moves> {
+  static async begin(
+    { lab, services }: Mesh,
+    client: string,
+    addresses: AddressPair,
+  ): Promise<Moves> {
     const ingress = {
       ...NO_INGRESS,
       subnets: [SUBNET, SUBNET6],
@@ -36,7 +41,18 @@ export class Moves {
     await Promise.all(
       lab.hosts.map((host) => host.handover({ step: "mesh", nodeID: host.name, mesh })),
     );
-    return new Moves(lab, client);
+    return new Moves(lab, client, addresses);
+  }
+
+  /** Connects each host again, and removes the addresses and the rules of their handovers. */
+  async end(): Promise<void> {
+    const flush = this.addresses.map((address) => `address flush dev eth0 to ${address}\n`);
+    const restore = async (host: Host) => {
+      await this.#lab.setConnected(host, true);
+      await inNamespace(host.namespace, ["ip", "-batch", "-"], flush.join(""));
+      await host.handover({ step: "reset" });
+    };
+    await Promise.all(this.#lab.hosts.map(restore));
   }
 
   async hold(host: Host, address: string): Promise<void> {
@@ -65,7 +81,7 @@ export class Moves {
     // The move ends also if a hook fails. The next test would wait for an unfinished one for ever.
     const failures: unknown[] = [];
     const note = (error: unknown) => failures.push(error);
-    for (const address of FLOATING) {
+    for (const address of this.addresses) {
       await to.handover({
         step: "take",
         move: { address, from: from.node.index, isPlanned: true },
@@ -80,7 +96,7 @@ export class Moves {
 
   /** The old holder gives the address up, and the new one moves the flows only `delayMs` later. */
   async moveSlowly(from: Host, to: Host, delayMs: number): Promise<void> {
-    for (const address of FLOATING) {
+    for (const address of this.addresses) {
       const move = { address, from: from.node.index, isPlanned: true };
       await to.handover({ step: "take", move });
       await this.hold(to, address);
@@ -92,7 +108,7 @@ export class Moves {
   /** Cuts the holder off. */
   async failOver(from: Host, to: Host): Promise<void> {
     await this.#lab.setConnected(from, false);
-    for (const address of FLOATING) {
+    for (const address of this.addresses) {
       await to.handover({
         step: "take",
         move: { address, from: from.node.index, isPlanned: false },
@@ -105,7 +121,7 @@ export class Moves {
   /** The host is cut off, takes the addresses of the living holder, and gives way again. The client learns nothing. */
   async takeInError(host: Host, holder: Host, requests: CutRequests): Promise<void> {
     await this.#lab.setConnected(host, false);
-    for (const address of FLOATING) {
+    for (const address of this.addresses) {
       const move = { address, from: holder.node.index, isPlanned: false };
       await host.handover({ step: "take", move, requests });
       await add(host, address);
@@ -143,7 +159,7 @@ export class Moves {
 
   /** The host gives way, and returns. */
   async reconnect(host: Host): Promise<void> {
-    for (const address of FLOATING) await release(host, address);
+    for (const address of this.addresses) await release(host, address);
     await this.#lab.setConnected(host, true);
   }
 

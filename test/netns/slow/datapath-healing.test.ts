@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { existsSync, readFileSync } from "node:fs";
-import { after, before, describe, it } from "node:test";
+import { after, afterEach, before, describe, it } from "node:test";
 import { until } from "../../../src/lab/until.ts";
 import { makeEndpoint, makeService } from "../../../src/node/datapath/testing/datapath-views.ts";
 import { ipv6Of } from "../../../src/shared/mesh/ipv6.ts";
@@ -12,6 +12,7 @@ import {
   H1,
   type HealingMesh,
   healingMesh,
+  ownDamage,
   REMOTE,
   SCTP_CLOSED,
   WEB,
@@ -89,6 +90,7 @@ describe("a damaged mesh", { skip: whyNot() }, () => {
   let client: Place;
   let host: Host;
   let healing: HealingMesh;
+  const own = ownDamage(afterEach, () => healing);
   const untilSound = () => healing.untilSound();
 
   before(async () => {
@@ -109,11 +111,12 @@ describe("a damaged mesh", { skip: whyNot() }, () => {
       makeEndpoint({ address: local.address, nodeIndex: 1, ipv6Ports: ["tcp/80"] }),
       makeEndpoint({ address: "10.255.0.21" }),
     ];
+    const port = own.port();
     const view = {
       ...base,
-      services: [...base.services, makeService(9090, { endpoints })],
+      services: [...base.services, makeService(port, { endpoints })],
       localLinks: [...base.localLinks, local],
-      reservedPorts: new Set([...base.reservedPorts, "tcp/9090"]),
+      reservedPorts: new Set([...base.reservedPorts, `tcp/${port}`]),
     };
     let starts = 0;
     const start = async () => {
@@ -140,6 +143,7 @@ describe("a damaged mesh", { skip: whyNot() }, () => {
 
   it("accepts its packets when a policy begins to drop them", async () => {
     for (const program of ["ip6tables-nft", "ip6tables-legacy"]) {
+      own.defer(() => host.run(program, "-P", "FORWARD", "ACCEPT"));
       const isAccepting = async () =>
         (await host.run(program, "-S")).includes("-o weft0 -j ACCEPT");
       for (const damage of ["-P FORWARD DROP", "-F WEFT-FORWARD"]) {
@@ -191,21 +195,22 @@ describe("a damaged mesh", { skip: whyNot() }, () => {
   it("keeps idle connections during damage", async () => {
     for (const port of [WEB, REMOTE]) {
       const ask = { protocol: "tcp", address: H1, port } as const;
-      const before = await client.call({ call: "open", name: `kept-${port}`, ...ask });
+      const name = own.name("kept");
+      const before = await client.call({ call: "open", name, ...ask });
       for (const damage of ["nft delete table inet weft", "ip link del weft0"]) {
         await host.run(...damage.split(" "));
         await untilSound();
-        assert.equal(await client.call({ call: "say", name: `kept-${port}` }), before);
+        assert.equal(await client.call({ call: "say", name }), before);
       }
     }
   });
 
   it("is not audited for another program's block list, and repairs a reload with one", async () => {
     const load = (text: string) => inNamespace(host.namespace, NFT_FROM_STDIN, text);
+    own.defer(() => load("delete table ip blocks"));
     assert.equal(await host.auditsOf(() => load(BLOCK_LIST)), 0);
     await load(`flush set ip blocks banned\ndelete table inet weft\n${BLOCK_LIST}`);
     await untilSound();
-    await load("delete table ip blocks");
   });
 
   it("is not audited, and costs little, while an Engine starts and ends many containers", async () => {

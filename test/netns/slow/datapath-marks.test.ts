@@ -3,12 +3,13 @@
  * or other programs that use marks. mark-chains.test.ts computes the marks of all other node numbers.
  */
 import assert from "node:assert/strict";
-import { after, before, describe, it } from "node:test";
+import { after, afterEach, before, describe, it } from "node:test";
 import { until } from "../../../src/lab/until.ts";
 import { NODE_INDEX_BITS, NODE_INDEX_MAX } from "../../../src/shared/mesh/mesh.ts";
 import { CLIENT, type Host, inNamespace, Lab, lan6, type Place, whyNot } from "../datapath/lab.ts";
 import { Mesh } from "../datapath/mesh.ts";
 import { addOtherPrograms, changeWgQuickRules, countMarks } from "../datapath/other-marks.ts";
+import { ownPorts } from "../datapath/own-ports.ts";
 
 const FAR_CLIENT = "203.0.113.9";
 const TASKS = [{ name: "b1", host: "h2", address: "10.255.0.10" }] as const;
@@ -26,6 +27,7 @@ describe("a client of another node", { skip: whyNot() }, () => {
   let mesh: Mesh;
   let client: Place;
   let entry: Host;
+  const own = ownPorts(afterEach, () => mesh);
 
   before(async () => {
     lab = await Lab.make();
@@ -52,17 +54,15 @@ describe("a client of another node", { skip: whyNot() }, () => {
   }
 
   describe("beside Tailscale, wg-quick, kube-proxy and Calico", () => {
-    let chainsWithMarks: () => Promise<readonly string[]>;
-    before(async () => {
-      await addOtherPrograms(lab.host("h2"));
-      chainsWithMarks = await countMarks(lab.host("h2"));
-    });
+    before(() => addOtherPrograms(lab.host("h2")));
 
     for (const filter of FILTERS) {
       it(`keeps its address through each node, with rp_filter ${filter}`, async () => {
         await setFilter(filter);
         const host = lab.host("h2");
         const view = mesh.view(host);
+        own.defer(() => host.apply(view));
+        const chainsWithMarks = await countMarks(host, own);
         for (const index of NODE_NUMBERS) {
           const peers = view.peers.map((peer) =>
             peer.nodeID === "h1" ? { ...peer, index } : peer,

@@ -1,37 +1,43 @@
 /** Connections follow a floating address to its next holder, on the real kernel. */
 import assert from "node:assert/strict";
-import { after, afterEach, before, describe, it } from "node:test";
+import { after, afterEach, before, beforeEach, describe, it } from "node:test";
 import { PATIENCE } from "../../../src/lab/patience.ts";
 import { until } from "../../../src/lab/until.ts";
 import { FORGET_MS } from "../../../src/node/floating/flows/old-holder.ts";
 import type { FlowReport } from "../../support/kept/client.ts";
 import { FLOW_KINDS, type FlowKind } from "../../support/kept/flows.ts";
-import { broken, flowsTo, type KeptClients } from "../../support/kept/kept-clients.ts";
+import {
+  type AddressPair,
+  broken,
+  flowsTo,
+  type KeptClients,
+} from "../../support/kept/kept-clients.ts";
 import { noFastPath } from "../../support/kernel-release.ts";
 import { CLIENT, type Host, whyNot } from "../datapath/lab.ts";
+import { ownPorts } from "../datapath/own-ports.ts";
 import { FloatingLab, PORT } from "../floating/floating-lab.ts";
-import { FLOATING, type MoveHooks } from "../floating/moves.ts";
+import type { MoveHooks, Moves } from "../floating/moves.ts";
 
 const OWN_PORT = 443;
-const TABLES_OF_0_3_0 = `
-  table arp weft_keep_c0a86332 { chain questions { type filter hook input priority 0; }; }
-  table ip weft_pass_c0a86332 { chain pass_on { type filter hook prerouting priority -170; }; }`;
-const TABLE_OF_KILLED_DAEMON = "table ip weft_delay_c0a86332 { chain unknown_connection { }; }";
+const tablesOfThirdRelease = (address: string) => `
+  table arp weft_keep_${inHex(address)} { chain questions { type filter hook input priority 0; }; }
+  table ip weft_pass_${inHex(address)} { chain pass_on { type filter hook prerouting priority -170; }; }`;
+const tableOfKilledDaemon = (address: string) =>
+  `table ip weft_delay_${inHex(address)} { chain unknown_connection { }; }`;
 /** `conntrack` exits with status 1 if it finds no entry. */
 const FORGET_UDP = "for family in ipv4 ipv6; do conntrack -D -p udp -f $family || [ $? = 1 ]; done";
 const ARP_SENDER = "net.ipv4.conf.all.arp_announce";
 const TASK_OF = { h1: "a1", h2: "b1", h3: "c1" } as const;
 
-/** Each call gives the same source ports. */
-function idleFlows(source: string, address: string) {
-  const flows = flowsTo([address], PORT, 60, ["idle"]);
-  return flows.map((flow, index) => ({ ...flow, source, from: 20_000 + index }));
+/** Each call gives the same source ports. They are below the ports that the kernel chooses. */
+function fromPorts(first: number, address: string, count = 12) {
+  const flows = flowsTo([address], PORT, count, ["idle"]);
+  return flows.map((flow, index) => ({ ...flow, from: first + index }));
 }
 
-/** `first` has to be below the ports that the kernel chooses, so that no other test's connection has used these. */
-function fromPorts(first: number, address: string) {
-  const flows = flowsTo([address], PORT, 12, ["idle"]);
-  return flows.map((flow, index) => ({ ...flow, from: first + index }));
+/** As in the names of a handover's tables. */
+function inHex(address: string): string {
+  return Buffer.from(address.split(".").map(Number)).toString("hex");
 }
 
 for (const hook of ["newest", "none"] as const) {
@@ -40,29 +46,26 @@ for (const hook of ["newest", "none"] as const) {
   }, () => {
     let floating: FloatingLab;
     let clients: KeptClients;
+    let moves: Moves;
+    let addresses: AddressPair;
     /** The holder comes first. */
     let hosts: [Host, Host, Host];
+    const own = ownPorts(afterEach, () => floating.mesh);
 
     before(async () => {
       floating = await FloatingLab.make(hook);
-      ({ clients } = floating);
-      const { lab } = floating;
-      hosts = [lab.host("h1"), lab.host("h2"), lab.host("h3")];
-      for (const address of FLOATING) await floating.moves.hold(hosts[0], address);
     });
-    afterEach(async () => {
-      await clients.endStreams();
-      await clients.close();
-      // Otherwise conntrack would change the port of a later flow that happens to meet an old entry.
-      for (const host of hosts) await host.run("sh", "-c", FORGET_UDP);
-      // A handover's rules rely on those entries, and would drop the answers of such a flow.
-      for (const host of hosts) await host.handover({ step: "reset" });
+    beforeEach(async () => {
+      const { lab } = floating.mesh;
+      hosts = [lab.host("h1"), lab.host("h2"), lab.host("h3")];
+      ({ moves, clients } = await floating.begin(own));
+      ({ addresses } = moves);
     });
     after(() => floating[Symbol.asyncDispose]());
 
     it("keeps all flows and loses no request in planned moves, forth and back", async () => {
       await openToAllTasks();
-      for (const address of FLOATING)
+      for (const address of addresses)
         await clients.stream({ address, port: PORT, everyMs: 10 * PATIENCE, waitMs: 60_000 });
       await move(1, { whenReady: () => survive() });
       await move(1, { whenReady: () => survive() });
@@ -81,26 +84,26 @@ for (const hook of ["newest", "none"] as const) {
     it("keeps the new holder's connections if the old holder announces the address once more", async () => {
       const [from, to] = hosts;
       const whenBothHold = async (address: string) => {
-        await clients.open(fromPorts(23_000, address));
-        await floating.moves.announce(from, address);
+        await clients.open(fromPorts(own.clientPort(12), address));
+        await moves.announce(from, address);
         // Each connection sends a request to the old holder. TCP repeats it after the next announcement.
         await clients.check([], 0);
-        await floating.moves.announce(to, address);
+        await moves.announce(to, address);
       };
       await move(1, { whenBothHold });
       await survive();
     });
 
-    for (const [through, moment, first] of [
-      ["the old holder", "whenReady", 24_000],
-      ["the new holder", "whenBothHold", 25_000],
+    for (const [through, moment] of [
+      ["the old holder", "whenReady"],
+      ["the new holder", "whenBothHold"],
     ] as const)
       it(`keeps connections through ${through} that reuse the ports of moving ones`, async () => {
-        const ports = `sport >= ${first} and sport < ${first + 100}`;
+        const first = own.clientPort(12);
+        const ports = `sport >= ${first} and sport < ${first + 12}`;
         const hasSockets = (count: number) => async () =>
-          ((await floating.moves.onClient("ss", "-Htn", ports)).match(/\n/g) ?? []).length ===
-          count;
-        for (const reused of FLOATING) {
+          ((await moves.onClient("ss", "-Htn", ports)).match(/\n/g) ?? []).length === count;
+        for (const reused of addresses) {
           const flows = fromPorts(first, reused);
           let opened = clients.open(flows);
           await opened;
@@ -124,9 +127,9 @@ for (const hook of ["newest", "none"] as const) {
     it("stays with the new holder if the old one asks for a client's MAC address", async () => {
       const [from] = hosts;
       const whenBothHold = async (address: string) => {
-        if (address !== FLOATING[0]) return;
+        if (address !== addresses[0]) return;
         const learned = async () =>
-          /lladdr \S+/.exec(await floating.moves.onClient("ip", "neighbour", "show", address))?.[0];
+          /lladdr \S+/.exec(await moves.onClient("ip", "neighbour", "show", address))?.[0];
         const announced = await learned();
         await from.run("ip", "neighbour", "flush", CLIENT);
         // The answer goes to the new holder, so ping exits with status 1.
@@ -147,7 +150,7 @@ for (const hook of ["newest", "none"] as const) {
     });
 
     it("forwards moved flows as before", async () => {
-      await clients.open(flowsTo(FLOATING, PORT, 6, ["talks"]));
+      await clients.open(flowsTo(addresses, PORT, 6, ["talks"]));
       await move(1);
       await survive();
       const before = await hosts[0].offloaded("forwarded");
@@ -157,10 +160,11 @@ for (const hook of ["newest", "none"] as const) {
     });
 
     it("keeps connections whose port the task's node has changed", async () => {
+      const first = own.clientPort(30);
       const flows = Array.from(
         { length: 30 },
         (_, index) =>
-          ({ kind: "talks", address: FLOATING[0], port: PORT, from: 41_000 + index }) as const,
+          ({ kind: "talks", address: addresses[0], port: PORT, from: first + index }) as const,
       );
       await clients.open(flows);
       await move(1);
@@ -179,7 +183,7 @@ for (const hook of ["newest", "none"] as const) {
     it("leaves all flows with the old holder if the new one cannot add the address", async () => {
       await openToAllTasks();
       const [from, to] = hosts;
-      for (const address of FLOATING) {
+      for (const address of addresses) {
         await to.handover({
           step: "take",
           move: { address, from: from.node.index, isPlanned: true },
@@ -195,7 +199,7 @@ for (const hook of ["newest", "none"] as const) {
       it(`keeps the flows if a node that was cut off takes the address and gives way, with ${requests} requests`, async () => {
         // Without flow offload, the holder's conntrack rejects a connection whose data has passed it by.
         await openToAllTasks(hook === "none" ? ["idle", "datagrams"] : FLOW_KINDS);
-        await floating.moves.takeInError(hosts[1], hosts[0], requests);
+        await moves.takeInError(hosts[1], hosts[0], requests);
         await survive();
         await move(1);
         await survive();
@@ -204,7 +208,7 @@ for (const hook of ["newest", "none"] as const) {
     it("leaves the flows with the real holder, which answers a returning node's probe", async () => {
       await openToAllTasks();
       const [holder, returning] = hosts;
-      for (const address of FLOATING) {
+      for (const address of addresses) {
         const move = { address, from: holder.node.index, isPlanned: false };
         await returning.handover({ step: "take", move, requests: "rivalled" });
         await returning.handover({ step: "held" });
@@ -215,35 +219,34 @@ for (const hook of ["newest", "none"] as const) {
     it("keeps the connections of a client that a returning node draws", async () => {
       const [holder, returning] = hosts;
       await openToAllTasks(["talks", "idle", "listens"]);
-      for (const address of FLOATING) {
-        await floating.moves.drawClient(returning, holder, address, () => clients.check([], 500));
+      for (const address of addresses) {
+        await moves.drawClient(returning, holder, address, () => clients.check([], 500));
         // The client still sends to the node that has given way.
         await clients.check([], 1_000);
-        await floating.moves.announce(holder, address);
+        await moves.announce(holder, address);
       }
       await survive();
     });
 
     it("keeps drawn connections whose ports earlier connections through the returning node have used", async () => {
       const [holder, returning] = hosts;
-      for (const address of FLOATING) {
-        const flows = fromPorts(22_000, address);
+      for (const address of addresses) {
+        const flows = fromPorts(own.clientPort(12), address);
         const closedEntries = (count: number) => async () => {
-          const family = address === FLOATING[0] ? "ipv4" : "ipv6";
-          const entries = await returning.run("conntrack", "-L", "-f", family);
-          return (entries.match(/TIME_WAIT \S+ \S+ sport=220\d\d /g) ?? []).length === count;
+          const entries = await returning.run("conntrack", "-L", "--orig-dst", address);
+          return (entries.match(/ TIME_WAIT /g) ?? []).length === count;
         };
-        await floating.moves.serveBriefly(returning, address, async () => {
+        await moves.serveBriefly(returning, address, async () => {
           await clients.open(flows);
           await clients.close();
           await until(closedEntries(flows.length), { what: "the earlier connections to end" });
         });
-        await floating.moves.announce(holder, address);
+        await moves.announce(holder, address);
         await clients.open(flows);
         await returning.handover({ step: "delay-resets", address });
         await until(closedEntries(0), { what: "the deletion of their entries" });
-        await floating.moves.drawClient(returning, holder, address, () => clients.check([], 500));
-        await floating.moves.announce(holder, address);
+        await moves.drawClient(returning, holder, address, () => clients.check([], 500));
+        await moves.announce(holder, address);
         await survive();
         await clients.close();
       }
@@ -251,7 +254,7 @@ for (const hook of ["newest", "none"] as const) {
 
     it("serves new connections while it is cut off, and resets lost ones in the end", async () => {
       const [holder, alone] = hosts;
-      const address = FLOATING[hook === "none" ? 0 : 1];
+      const address = addresses[hook === "none" ? 0 : 1];
       await clients.open(flowsTo([address], PORT, 1, ["talks"]));
       // The renewals of the rules must not prolong the delay.
       const isReset = async () => {
@@ -265,11 +268,7 @@ for (const hook of ["newest", "none"] as const) {
         // The rules would delay this connection for 10 s if it had lost its entry.
         assert.equal((await clients.check([], 5_000 * PATIENCE))[1]?.outcome, "alive");
       };
-      try {
-        await floating.moves.drawClient(alone, holder, address, work);
-      } finally {
-        await floating.moves.announce(holder, address);
-      }
+      await moves.drawClient(alone, holder, address, work);
       assert.doesNotMatch(await alone.run("nft", "list", "tables"), /weft_delay_/);
     });
 
@@ -277,8 +276,8 @@ for (const hook of ["newest", "none"] as const) {
       const [from, to, third] = hosts;
       await clients.open(flowsTo([from.node.underlayAddress], PORT, 30, ["datagrams"]));
       hosts = [to, third, from];
-      await floating.moves.failOver(from, to);
-      await floating.moves.reconnect(from);
+      await moves.failOver(from, to);
+      await moves.reconnect(from);
       const outcomes = (await clients.check([])).map(({ outcome }) => outcome);
       // The other nodes' tasks see another port, because the moved entry has the client's own.
       assert.deepEqual(new Set(outcomes).difference(new Set(["alive"])), new Set(["changed"]));
@@ -287,9 +286,10 @@ for (const hook of ["newest", "none"] as const) {
     // The fast path has no part in this, and the test takes half a minute.
     if (hook === "none")
       it("answers the source ports of ended UDP flows when the address has come back", async () => {
-        const flows = flowsTo(FLOATING, PORT, 30, ["datagrams"]).map((flow, index) => ({
+        const first = own.clientPort(60);
+        const flows = flowsTo(addresses, PORT, 30, ["datagrams"]).map((flow, index) => ({
           ...flow,
-          from: 42_000 + index,
+          from: first + index,
         }));
         await clients.open(flows);
         await move(1);
@@ -306,33 +306,33 @@ for (const hook of ["newest", "none"] as const) {
       it("keeps the old holder's entries until a slow new holder has moved the flows", async () => {
         await openToAllTasks();
         const [from, to, third] = hosts;
-        const entries = () => from.run("conntrack", "-L", "-p", "tcp", "--orig-dst", FLOATING[0]);
+        const entries = () => from.run("conntrack", "-L", "-p", "tcp", "--orig-dst", addresses[0]);
         assert.notEqual(await entries(), "");
         hosts = [to, from, third];
-        await floating.moves.moveSlowly(from, to, FORGET_MS + 2_000);
+        await moves.moveSlowly(from, to, FORGET_MS + 2_000);
         await survive();
         await until(async () => (await entries()) === "", { what: "the old entries to end" });
       });
 
     it("resets the TCP connections at a dead holder's own address when it returns", async () => {
       const [from, to, third] = hosts;
-      await clients.open(idleFlows(await floating.newClientAddress(), from.node.underlayAddress));
+      await clients.open(fromPorts(own.clientPort(60), from.address, 60));
       hosts = [to, third, from];
-      await floating.moves.failOver(from, to);
-      await floating.moves.reconnect(from);
+      await moves.failOver(from, to);
+      await moves.reconnect(from);
       const outcomes = (await clients.check([TASK_OF[from.name]])).map(({ outcome }) => outcome);
       assert.deepEqual(new Set(outcomes), new Set(["reset"]));
     });
 
     it("resets them at the handover's end if their source ports were used for the floating address", async () => {
       const [from, to, third] = hosts;
-      const source = await floating.newClientAddress();
-      await clients.open(idleFlows(source, FLOATING[0]));
+      const first = own.clientPort(60);
+      await clients.open(fromPorts(first, addresses[0], 60));
       await clients.close();
-      await clients.open(idleFlows(source, from.node.underlayAddress));
+      await clients.open(fromPorts(first, from.address, 60));
       hosts = [to, third, from];
-      await floating.moves.failOver(from, to);
-      await floating.moves.reconnect(from);
+      await moves.failOver(from, to);
+      await moves.reconnect(from);
       await clients.check([TASK_OF[from.name]], 0);
       // A daemon removes the handover's rules after two minutes.
       for (const host of hosts) await host.handover({ step: "reset" });
@@ -350,23 +350,24 @@ for (const hook of ["newest", "none"] as const) {
       await move(1);
       await clients.close();
       const [, from] = hosts;
-      await clients.open(idleFlows(await floating.newClientAddress(), from.node.underlayAddress));
+      await clients.open(fromPorts(own.clientPort(60), from.address, 60));
       const others = hosts.filter((host) => host !== from).map(({ name }) => TASK_OF[name]);
-      const reports = await floating.without(TASK_OF[from.name], () => clients.check(others));
+      await floating.endTask(TASK_OF[from.name], moves);
+      const reports = await clients.check(others);
       assert.deepEqual(new Set(reports.map(({ outcome }) => outcome)), new Set(["reset"]));
     });
 
     it("keeps the rules of another node's handover when a slower node gives its own up", async () => {
       await openToAllTasks();
       const [from, , slow] = hosts;
-      const [address] = FLOATING;
+      const [address] = addresses;
       await slow.handover({
         step: "take",
         move: { address, from: from.node.index, isPlanned: false },
       });
       const whenReady = async () => {
         await assert.rejects(slow.handover({ step: "held", failure: "too late" }), /too late/);
-        const flows = await slow.run("nft", "list set ip weft_move_c0a86332 flows");
+        const flows = await slow.run("nft", `list set ip weft_move_${inHex(address)} flows`);
         assert.match(flows, /elements/);
       };
       await move(1, { whenReady });
@@ -376,14 +377,15 @@ for (const hook of ["newest", "none"] as const) {
     it("resets a connection that ends on the old holder, which keeps no copy of the address", async () => {
       const [from] = hosts;
       await floating.serveOn(from, OWN_PORT);
-      await clients.open(flowsTo(FLOATING, OWN_PORT, 1, ["idle"]));
+      await clients.open(flowsTo(addresses, OWN_PORT, 1, ["idle"]));
       await move(1);
-      assert.equal(broken(await clients.check([])).length, FLOATING.length);
-      assert.doesNotMatch(await from.run("ip", "-o", "address"), /[.:]50\//);
+      assert.equal(broken(await clients.check([])).length, addresses.length);
+      for (const address of addresses)
+        assert.equal(await from.run("ip", "address", "show", "to", address), "");
     });
 
     it("moves thousands of connections", async () => {
-      await clients.open(flowsTo(FLOATING, PORT, 2_000, ["idle"]));
+      await clients.open(flowsTo(addresses, PORT, 2_000, ["idle"]));
       await move(1);
       await survive();
       await failOver();
@@ -392,9 +394,18 @@ for (const hook of ["newest", "none"] as const) {
     it("leaves nothing behind after a reset, not even the copy on lo of version 0.3.0", async () => {
       await openToAllTasks();
       await move(1);
-      await hosts[1].run("nft", TABLES_OF_0_3_0);
-      await hosts[2].run("nft", TABLE_OF_KILLED_DAEMON);
-      await hosts[1].run("ip", "address", "add", `${FLOATING[0]}/32`, "dev", "lo", "scope", "host");
+      await hosts[1].run("nft", tablesOfThirdRelease(addresses[0]));
+      await hosts[2].run("nft", tableOfKilledDaemon(addresses[0]));
+      await hosts[1].run(
+        "ip",
+        "address",
+        "add",
+        `${addresses[0]}/32`,
+        "dev",
+        "lo",
+        "scope",
+        "host",
+      );
       for (const host of hosts) {
         assert.match(await host.run("nft", "list", "tables"), /weft_move_/);
         await host.handover({ step: "reset" });
@@ -413,15 +424,15 @@ for (const hook of ["newest", "none"] as const) {
       await host.audit();
       assert.equal(await setting(), 2);
       await host.reset();
-      const untouched = await floating.moves.onClient("sysctl", "-n", ARP_SENDER);
+      const untouched = await moves.onClient("sysctl", "-n", ARP_SENDER);
       assert.equal(await setting(), Number(untouched));
     });
 
     async function openToAllTasks(kinds: readonly FlowKind[] = FLOW_KINDS): Promise<void> {
       const seen = new Set<string>();
       // Each kind of flow has to reach each task in each family.
-      while (seen.size < kinds.length * 3 * FLOATING.length) {
-        const reports = await clients.open(flowsTo(FLOATING, PORT, 3, kinds));
+      while (seen.size < kinds.length * 3 * addresses.length) {
+        const reports = await clients.open(flowsTo(addresses, PORT, 3, kinds));
         for (const { kind, task, address } of reports) seen.add(`${kind} ${task} ${address}`);
       }
     }
@@ -437,18 +448,15 @@ for (const hook of ["newest", "none"] as const) {
     async function move(next: number, hooks?: MoveHooks): Promise<void> {
       const [from, second, third] = hosts;
       hosts = next === 1 ? [second, from, third] : [third, second, from];
-      await floating.moves.move(from, hosts[0], hooks);
+      await moves.move(from, hosts[0], hooks);
     }
 
     async function failOver(): Promise<void> {
       const [from, to, third] = hosts;
       hosts = [to, third, from];
-      await floating.moves.failOver(from, to);
-      try {
-        await survive([TASK_OF[from.name]]);
-      } finally {
-        await floating.moves.reconnect(from);
-      }
+      await moves.failOver(from, to);
+      await survive([TASK_OF[from.name]]);
+      await moves.reconnect(from);
     }
   });
 }

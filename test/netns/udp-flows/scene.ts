@@ -9,11 +9,11 @@ import {
   LAN,
   type Lab,
   lan6,
+  lanPair,
   type Place,
 } from "../datapath/lab.ts";
 import { Mesh } from "../datapath/mesh.ts";
 import type { Peer, Received, Stream, StreamCall } from "../datapath/streams.ts";
-import { FLOATING } from "../floating/moves.ts";
 import {
   FIRST_WORLD,
   type Flow,
@@ -27,6 +27,7 @@ import {
   worldAfter,
 } from "./model.ts";
 
+export const FLOATING = lanPair(50);
 export const H1 = `${LAN}.100`;
 /** The port of the flows that clients begin. */
 export const PORT = 5000;

@@ -23,6 +23,8 @@ export interface FlowReport extends FlowInit {
 export interface StreamInit {
   readonly address: string;
   readonly port: number;
+  /** The client's own address. The kernel chooses it when absent. */
+  readonly source?: string;
   readonly everyMs: number;
   /** A connection counts as failed after this time. */
   readonly waitMs: number;
@@ -96,9 +98,9 @@ async function check(all: readonly KeptFlow[], waitMs: number): Promise<FlowRepo
   return await Promise.all(all.map(report));
 }
 
-async function attempt({ address: host, port, waitMs }: StreamInit): Promise<Attempt> {
+async function attempt({ address: host, port, source, waitMs }: StreamInit): Promise<Attempt> {
   const begunAt = Date.now();
-  const socket = connect({ host, port, signal: AbortSignal.timeout(waitMs) });
+  const socket = connect({ host, port, localAddress: source, signal: AbortSignal.timeout(waitMs) });
   socket.write("Q");
   const error = await text(socket).then(
     (answer) => (answer === "" ? "no answer" : ""),

@@ -1,6 +1,6 @@
 /** Clients that keep their connections while a floating address moves, in a process on another host. */
 import { existsSync } from "node:fs";
-import { connect } from "node:net";
+import { connect, isIPv6 } from "node:net";
 import { join } from "node:path";
 import { json } from "node:stream/consumers";
 import { until } from "../../../src/lab/until.ts";
@@ -13,11 +13,16 @@ export const KEPT_CLIENT = join(import.meta.dirname, "client.ts");
 /** TCP repeats a segment ever more slowly while the address has no holder. */
 const CHECK_WAIT_MS = 60_000;
 
+/** An IPv4 and an IPv6 address. */
+export type AddressPair = readonly [string, string];
+
 export class KeptClients {
   readonly #socket: string;
+  readonly #sources: AddressPair | undefined;
 
-  private constructor(socket: string) {
+  private constructor(socket: string, sources?: AddressPair) {
     this.#socket = socket;
+    this.#sources = sources;
   }
 
   /** `socket`: the path at which a process of KEPT_CLIENT is about to listen. */
@@ -26,8 +31,14 @@ export class KeptClients {
     return new KeptClients(socket);
   }
 
+  /** The same clients, whose new flows have these source addresses. Their machine must have them. */
+  from(sources: AddressPair): KeptClients {
+    return new KeptClients(this.#socket, sources);
+  }
+
   /** Resolves when all have had an answer. */
-  async open(flows: readonly FlowInit[]): Promise<readonly FlowReport[]> {
+  async open(wanted: readonly FlowInit[]): Promise<readonly FlowReport[]> {
+    const flows = wanted.map((flow) => this.#withSource(flow));
     const reports = await this.#call<FlowReport[]>({ call: "open", flows });
     const failed = broken(reports);
     if (failed.length > 0) throw new Error(`flows do not open: ${failed.join(", ")}`);
@@ -44,11 +55,15 @@ export class KeptClients {
   }
 
   async stream(stream: StreamInit): Promise<void> {
-    await this.#call({ call: "stream", stream });
+    await this.#call({ call: "stream", stream: this.#withSource(stream) });
   }
 
   endStreams(): Promise<readonly Attempt[]> {
     return this.#call({ call: "endStreams" });
+  }
+
+  #withSource<Init extends FlowInit | StreamInit>(init: Init): Init {
+    return { ...init, source: this.#sources?.[isIPv6(init.address) ? 1 : 0] };
   }
 
   async #call<Result>(command: Command): Promise<Result> {
