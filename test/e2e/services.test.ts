@@ -3,13 +3,14 @@
  * share one cluster, whose hosts are clean at the end.
  */
 import assert from "node:assert/strict";
-import { after, before, describe, test } from "node:test";
+import { after, afterEach, before, describe, test } from "node:test";
 import type { Host } from "../../src/lab/host.ts";
 import { Lab } from "../../src/lab/lab.ts";
 import { startLoad } from "../../src/lab/load.ts";
 import { labUnavailable } from "../../src/lab/requirements.ts";
 import { until } from "../../src/lab/until.ts";
 import { mixedReleases } from "../support/mixed-releases.ts";
+import { ownObjects } from "../support/own-objects.ts";
 import { type Probe, probe } from "../support/probing.ts";
 import { repeatedSYNs } from "../support/repeated-syns.ts";
 import { type RunningTask, Swarm, weft } from "../support/swarm.ts";
@@ -159,6 +160,7 @@ describe("services", { skip: (await labUnavailable()) ?? false }, () => {
   describe("published ports", () => {
     /** The hosts' state with only the service `web`. */
     let alone: readonly Traces[];
+    const own = ownObjects(afterEach, () => swarm);
     before(async () => {
       alone = await swarm.tracesAtRest();
     });
@@ -174,7 +176,8 @@ describe("services", { skip: (await labUnavailable()) ?? false }, () => {
         ...["-p", "53:53", "-p", "53:53/udp"],
         ...["-p", "5311-5313:52-54/udp"],
       ];
-      await swarm.create("dns", ...forms, "dns-cache");
+      const dns = own.name("dns");
+      await swarm.create(dns, ...forms, "dns-cache");
       const port = (protocol: string, published: number, target = 53) =>
         `{"Protocol":"${protocol}","TargetPort":${target},"PublishedPort":${published},"PublishMode":"ingress"}`;
       const ports = [
@@ -183,12 +186,12 @@ describe("services", { skip: (await labUnavailable()) ?? false }, () => {
         ...[port("udp", 5311, 52), port("udp", 5312, 53), port("udp", 5313, 54)],
       ];
       // The CLI sends the ports of a range in any order.
-      const read = (await swarm.ports("dns")).slice(1, -1).split(/(?<=\}),/);
+      const read = (await swarm.ports(dns)).slice(1, -1).split(/(?<=\}),/);
       assert.deepEqual(read.toSorted(), ports.toSorted());
       const listed = [53, 5301, 5303, 5309].map((published) => `*:${published}->53/tcp`);
       listed.push(...[53, 5305, 5307, 5309].map((published) => `*:${published}->53/udp`));
       listed.push("*:5311-5313->52-54/udp");
-      await portsAreListed("dns", listed.join(", "));
+      await portsAreListed(dns, listed.join(", "));
       await answered("dns-tcp", 53, 5301, 5303, 5309);
       await answered("dns", 53, 5305, 5307, 5309, 5312);
       await refused("dns-tcp", 5305, 5307);
@@ -196,55 +199,58 @@ describe("services", { skip: (await labUnavailable()) ?? false }, () => {
     });
 
     test("updates add and remove ports, single ones and ranges, without restarting a task", async () => {
-      const before = (await swarm.running("web")).map(({ id }) => id);
+      const [name, port] = [own.name("ports"), own.port(7)];
+      const [range, pairs] = [port + 1, port + 4];
+      const before = (await swarm.create(name, "-p", `${port}:80`, "nginx")).map(({ id }) => id);
       const update = (...args: string[]) =>
-        swarm.docker("service", "update", "--detach", ...args, "web");
-      await update("--publish-add", "8083-8085:80", "--publish-add", "8086-8088:79-81");
-      await portsAreListed("web", "*:8080->80/tcp, *:8083-8085->80/tcp, *:8086-8088->79-81/tcp");
+        swarm.docker("service", "update", "--detach", ...args, name);
+      const [toOne, toEach] = [`${range}-${range + 2}`, `${pairs}-${pairs + 2}`];
+      await update("--publish-add", `${toOne}:80`, "--publish-add", `${toEach}:79-81`);
+      await portsAreListed(name, `*:${port}-${range + 2}->80/tcp, *:${toEach}->79-81/tcp`);
       // The task listens only on port 80. Each port of a range leads to its own target port.
-      await answered("http", 8080, 8083, 8084, 8085, 8087);
-      await refused("http", 8086, 8088);
+      await answered("http", port, range, range + 1, range + 2, pairs + 1);
+      await refused("http", pairs, pairs + 2);
       // The CLI removes by target port, whatever the published port is.
       await update("--publish-rm", "79-81");
-      for (const port of [8080, 8084, 8087]) await swarm.refusing(port);
-      assert.equal(await swarm.ports("web"), "null");
+      for (const removed of [port, range + 1, pairs + 1]) await swarm.refusing(removed);
+      assert.equal(await swarm.ports(name), "null");
 
       await update("--publish-add", "target=80");
-      const assigned = await swarm.assignedPort("web");
+      const assigned = await swarm.assignedPort(name);
       assert.ok(assigned >= 30_000 && assigned <= 32_767, `${assigned}`);
-      await portsAreListed("web", `*:${assigned}->80/tcp`);
+      await portsAreListed(name, `*:${assigned}->80/tcp`);
       await swarm.answering(assigned);
-      await update("--publish-rm", "80", "--publish-add", "8080:80");
+      await update("--publish-rm", "80", "--publish-add", `${port}:80`);
       await swarm.refusing(assigned);
-      await swarm.answering(8080);
+      await swarm.answering(port);
       assert.deepEqual(
-        (await swarm.running("web")).map(({ id }) => id),
+        (await swarm.running(name)).map(({ id }) => id),
         before,
       );
     });
 
     test("a port changes to host mode and back, and no node refuses it meanwhile", async () => {
+      const [name, port] = [own.name("all"), own.port()];
       const where = ["--mode", "global", "--constraint", "node.role==worker"];
-      await swarm.create("all", "-p", "8090:80", ...where, ...WATCH, "nginx");
-      await swarm.answering(8090);
+      await swarm.create(name, "-p", `${port}:80`, ...where, ...WATCH, "nginx");
       const hosts = [swarm.host(2), swarm.host(3)];
-      const urls = hosts.map(({ ip }) => `http://${ip}:8090/`);
+      const urls = hosts.map(({ ip }) => `http://${ip}:${port}/`);
       await using load = await startLoad(swarm.client(), { urls, pauseMs: 50 });
       const before = await repeatedSYNs(swarm.client());
       const goOver = async (from: string, to: string) => {
-        const port = (mode: string) => `published=8090,target=80,mode=${mode}`;
-        const publish = ["--publish-rm", port(from), "--publish-add", port(to)];
-        await swarm.docker("service", "update", "--detach", ...publish, "all");
-        await updated("all");
+        const inMode = (mode: string) => `published=${port},target=80,mode=${mode}`;
+        const publish = ["--publish-rm", inMode(from), "--publish-add", inMode(to)];
+        await swarm.docker("service", "update", "--detach", ...publish, name);
+        await updated(name);
         await load.more(100);
       };
       await goOver("ingress", "host");
-      for (const task of await swarm.converged("all")) await answersItself(task, 8090);
-      await swarm.refusing(8090, [swarm.manager]);
-      assert.match(await swarm.ps("all"), /n2 .*Running .*\*:8090->80\/tcp/);
-      assert.doesNotMatch(await swarm.docker("service", "ls"), /all .*8090/);
+      for (const task of await swarm.converged(name)) await answersItself(task, port);
+      await swarm.refusing(port, [swarm.manager]);
+      assert.match(await swarm.ps(name), new RegExp(`n2 .*Running .*\\*:${port}->80/tcp`));
+      assert.doesNotMatch(await swarm.docker("service", "ls"), new RegExp(`${name} .*${port}`));
       await goOver("host", "ingress");
-      await swarm.answering(8090);
+      await swarm.answering(port);
       const failed = load.incidents().filter(({ error }) => error !== undefined);
       assert.deepEqual(failed, []);
       assert.equal(await repeatedSYNs(swarm.client()), before, "no connection waited");
@@ -252,7 +258,7 @@ describe("services", { skip: (await labUnavailable()) ?? false }, () => {
 
     test("in host mode without a published port, each task gets a high one of its own", async () => {
       const publish = ["--publish", "target=80,mode=host", "--constraint", "node.hostname==n2"];
-      const tasks = await swarm.create("random", "--replicas", "2", ...publish, "nginx");
+      const tasks = await swarm.create(own.name("random"), "--replicas", "2", ...publish, "nginx");
       const ports = tasks.map(({ json }) => json.Status.PortStatus?.Ports?.[0]?.PublishedPort ?? 0);
       assert.equal(new Set(ports).size, 2, ports.join());
       for (const [index, task] of tasks.entries()) {
@@ -263,8 +269,7 @@ describe("services", { skip: (await labUnavailable()) ?? false }, () => {
       }
     });
 
-    test("service rm leaves nothing of a service on any host", async () => {
-      await swarm.remove("dns", "all", "random");
+    test("service rm has left nothing of these services on any host", async () => {
       // Nodes announce the address of Docker's bridge while it has containers, such as those in host mode.
       for (const [index, host] of swarm.hosts.entries())
         await tracesReturnTo(host, alone[index] ?? {});
@@ -309,15 +314,18 @@ describe("services", { skip: (await labUnavailable()) ?? false }, () => {
   });
 
   describe("placement and task errors", () => {
+    const own = ownObjects(afterEach, () => swarm);
+
     test("a task that cannot start or be placed shows the reason, and a label that is set later places it", async () => {
+      const [bad, huge, picky] = [own.name("bad"), own.name("huge"), own.name("picky")];
       const create = ["service", "create", "--detach", "--name"];
-      await swarm.docker(...create, "bad", "nosuch:image");
-      await swarm.docker(...create, "huge", "--reserve-memory", "1T", "nginx");
-      await swarm.docker(...create, "picky", "--constraint", "node.labels.disk==ssd", "nginx");
+      await swarm.docker(...create, bad, "nosuch:image");
+      await swarm.docker(...create, huge, "--reserve-memory", "1T", "nginx");
+      await swarm.docker(...create, picky, "--constraint", "node.labels.disk==ssd", "nginx");
       for (const [service, state, reason] of [
-        ["huge", "pending", "no suitable node (insufficient resources on 3 nodes)"],
-        ["picky", "pending", "no suitable node (scheduling constraints not satisfied on 3 nodes)"],
-        ["bad", "rejected", "No such image: nosuch:image"],
+        [huge, "pending", "no suitable node (insufficient resources on 3 nodes)"],
+        [picky, "pending", "no suitable node (scheduling constraints not satisfied on 3 nodes)"],
+        [bad, "rejected", "No such image: nosuch:image"],
       ] as const) {
         const says = async () => {
           const tasks = await swarm.tasks(service);
@@ -328,44 +336,50 @@ describe("services", { skip: (await labUnavailable()) ?? false }, () => {
         await until(says, { what: `${service} to be ${state}: ${reason}` });
         assert.ok((await swarm.ps(service)).includes(`"${reason}`));
       }
-      assert.match(await swarm.docker("service", "ls"), / bad +replicated +0\/1 +nosuch:image/);
+      assert.match(
+        await swarm.docker("service", "ls"),
+        new RegExp(` ${bad} +replicated +0/1 +nosuch:image`),
+      );
       await swarm.docker("node", "update", "--label-add", "disk=ssd", "n3");
-      assert.deepEqual(namesOf(await swarm.converged("picky")), ["n3"]);
-      await swarm.docker("service", "rm", "bad", "huge", "picky");
+      own.defer(() => swarm.docker("node", "update", "--label-rm", "disk", "n3"));
+      assert.deepEqual(namesOf(await swarm.converged(picky)), ["n3"]);
     });
 
     test("a task of an encrypted network runs only where the kernel can encrypt", async () => {
-      await swarm.docker("network", "create", "-d", "overlay", "--opt", "encrypted", "private");
+      const [safe, network] = [own.name("safe"), own.name("private")];
+      await swarm.docker("network", "create", "-d", "overlay", "--opt", "encrypted", network);
       await swarm.docker(
         "service",
         "create",
         "--detach",
         "--name",
-        "safe",
+        safe,
         "--network",
-        "private",
+        network,
         "nginx",
       );
       if (await hasWireGuard()) {
-        await swarm.converged("safe");
+        await swarm.converged(safe);
       } else {
         const reason =
           "no suitable node (no encryption on 3 nodes: n1 has no WireGuard in its kernel, ";
-        const isNamed = async () => (await swarm.ps("safe")).includes(reason);
-        await until(isNamed, { what: `safe to be refused: ${reason}` });
+        const isNamed = async () => (await swarm.ps(safe)).includes(reason);
+        await until(isNamed, { what: `${safe} to be refused: ${reason}` });
       }
-      await swarm.docker("service", "rm", "safe");
-      await swarm.removeNetwork("private");
     });
 
     test("a global service has a task on each matching node, and its logs come from all of them", async () => {
+      const talk = own.name("talk");
       const script = 'echo "hello from $(hostname)"; echo "to stderr" >&2; exec sleep 100000';
       const args = ["--mode", "global", "--stop-signal", "SIGKILL", "busybox", "sh", "-c", script];
-      const tasks = await swarm.create("talk", ...args);
+      const tasks = await swarm.create(talk, ...args);
       assert.deepEqual(namesOf(tasks), ["n1", "n2", "n3"]);
-      assert.match(await swarm.docker("service", "ls"), / talk +global +3\/3 +busybox/);
+      assert.match(
+        await swarm.docker("service", "ls"),
+        new RegExp(` ${talk} +global +3/3 +busybox`),
+      );
 
-      const raw = ["service", "logs", "--raw", "talk"];
+      const raw = ["service", "logs", "--raw", talk];
       const hellos = tasks.map(({ containerID }) => `hello from ${containerID.slice(0, 12)}`);
       const isComplete = async () => {
         const { stdout, stderr } = await swarm.manager.docker(raw);
@@ -373,17 +387,17 @@ describe("services", { skip: (await labUnavailable()) ?? false }, () => {
         return stderr === "to stderr\n".repeat(3);
       };
       await until(isComplete, { what: "both lines from every task" });
-      const { stderr, stdout } = await swarm.manager.docker(["service", "logs", "talk"]);
+      const { stderr, stdout } = await swarm.manager.docker(["service", "logs", talk]);
       for (const host of ["n1", "n2", "n3"]) {
-        assert.match(stdout, new RegExp(`^talk\\.0\\.[0-9a-z]+@${host} +\\| hello from `, "m"));
+        assert.match(stdout, new RegExp(`^${talk}\\.0\\.[0-9a-z]+@${host} +\\| hello from `, "m"));
       }
       assert.equal(stderr.match(/\| to stderr$/gm)?.length, 3);
-      const tail = await swarm.manager.docker(["service", "logs", "--tail", "1", "--raw", "talk"]);
+      const tail = await swarm.manager.docker(["service", "logs", "--tail", "1", "--raw", talk]);
       assert.equal((tail.stdout + tail.stderr).trim().split("\n").length, 3);
       const [one] = tasks as [RunningTask];
       assert.equal(await swarm.docker("service", "logs", "--raw", one.id), hellos[0]);
 
-      const follow = ["docker", "-H", "unix:///run/weft.sock", "service", "logs", "-f", "talk"];
+      const follow = ["docker", "-H", "unix:///run/weft.sock", "service", "logs", "-f", talk];
       const follower = await swarm.manager.spawn(follow, { name: "follower" });
       const later = ["sh", "-c", "echo it goes on > /proc/1/fd/1"];
       await one.host.engineOk(["exec", one.containerID, ...later]);
@@ -391,22 +405,21 @@ describe("services", { skip: (await labUnavailable()) ?? false }, () => {
       await follower.end("SIGTERM");
 
       const workers = ["--constraint-add", "node.role==worker"];
-      await swarm.docker("service", "update", "--detach", ...workers, "talk");
-      await until(async () => namesOf(await swarm.running("talk")).join() === "n2,n3", {
+      await swarm.docker("service", "update", "--detach", ...workers, talk);
+      await until(async () => namesOf(await swarm.running(talk)).join() === "n2,n3", {
         what: "the tasks to be on the workers",
       });
-      await swarm.docker("service", "rm", "talk");
     });
 
     test("a job runs to its end, shows its progress, and runs again with --force", async () => {
-      const create = ["service", "create", "--no-resolve-image", "--name", "sums"];
+      const sums = own.name("sums");
+      const create = ["service", "create", "--no-resolve-image", "--name", sums];
       const mode = ["--mode", "replicated-job", "--replicas", "2"];
       assert.match(await swarm.docker(...create, ...mode, "busybox", "true"), /job complete/);
-      const output = await swarm.docker("service", "update", "--force", "sums");
+      const output = await swarm.docker("service", "update", "--force", sums);
       assert.match(output, /job complete/);
-      const ended = (await swarm.tasks("sums")).map(({ Status }) => Status.State);
+      const ended = (await swarm.tasks(sums)).map(({ Status }) => Status.State);
       assert.deepEqual(ended, Array(4).fill("complete"));
-      await swarm.docker("service", "rm", "sums");
     });
   });
 

@@ -3,7 +3,7 @@
  * waits. The tests mostly wait, so they run side by side, each with its own service.
  */
 import assert from "node:assert/strict";
-import { before, describe, test } from "node:test";
+import { after, before, describe, type TestContext, test } from "node:test";
 import { type ParsedFamily, parseMetrics } from "../../../src/base/testing/parse-metrics.ts";
 import type { Host } from "../../../src/lab/host.ts";
 import { startLoad } from "../../../src/lab/load.ts";
@@ -11,13 +11,11 @@ import type { Machine } from "../../../src/lab/machine.ts";
 import { unixHttp } from "../../../src/lab/unix-http.ts";
 import { until } from "../../../src/lab/until.ts";
 import { assertNoStall } from "../../support/load.ts";
+import { ownObjects } from "../../support/own-objects.ts";
 import { type Swarm, weft } from "../../support/swarm.ts";
 
 const WEB = 8080;
-const IGNORES_SIGNAL = 8081;
 const LATE = 9000;
-const KEPT = 8082;
-const IDLE = 8083;
 /** Far longer than a stop without clients, also on a busy machine. */
 const KEPT_GRACE_MS = 90_000;
 /** The time limit of a stop that the tests end themselves. They give up waiting long before. */
@@ -47,9 +45,12 @@ export function healthAndDraining(swarmOf: () => Swarm): void {
     swarm = swarmOf();
   });
 
+  const ownOf = (t: TestContext) => ownObjects((end) => t.after(end), swarmOf);
+
   describe("a service with a health check", { concurrency: 1 }, () => {
+    const own = ownObjects(after, swarmOf);
     before(async () => {
-      await create("web", `${WEB}:80`, SERVE, [
+      await create(own.name("web"), `${WEB}:80`, SERVE, [
         ...["--replicas", "2", "--restart-delay", "0s"],
         ...["--health-cmd", "test ! -e /sick", "--health-interval", "1s", "--health-retries", "1"],
       ]);
@@ -106,8 +107,10 @@ export function healthAndDraining(swarmOf: () => Swarm): void {
     });
   });
 
-  test("a service's only task that ignores its stop signal serves until it is killed and replaced", async () => {
-    const [old = assert.fail()] = await create("deaf", `${IGNORES_SIGNAL}:80`, SERVE_ON, []);
+  test("a service's only task that ignores its stop signal serves until it is killed and replaced", async (t) => {
+    const own = ownOf(t);
+    const [name, port] = [own.name("deaf"), own.port()];
+    const [old = assert.fail()] = await create(name, `${port}:80`, SERVE_ON, []);
     const filters = ["--filter", `container=${old.containerID}`, "--filter", "event=kill"];
     const signals = await old.host.spawn([
       "docker",
@@ -118,13 +121,14 @@ export function healthAndDraining(swarmOf: () => Swarm): void {
       "--format",
       "{{.Time}} signal {{.Actor.Attributes.signal}}",
     ]);
-    const urls = swarm.hosts.map(({ ip }) => `http://${ip}:${IGNORES_SIGNAL}/`);
+    own.defer(() => signals.end());
+    const urls = swarm.hosts.map(({ ip }) => `http://${ip}:${port}/`);
     await using load = await startLoad(swarm.client(), { urls, pauseMs: 100, timeoutMs: 60_000 });
     const answersOfOld = () => load.progress().answers[old.containerID.slice(0, 12)] ?? 0;
     const before = answersOfOld();
-    await swarm.docker("service", "update", "--detach", "--force", "deaf");
+    await swarm.docker("service", "update", "--detach", "--force", name);
     const isDone = async () => {
-      const { UpdateStatus } = (await swarm.api("/services/deaf")) as ServiceJson;
+      const { UpdateStatus } = (await swarm.api(`/services/${name}`)) as ServiceJson;
       return UpdateStatus?.State === "completed";
     };
     await until(isDone, { what: "the update" });
@@ -136,25 +140,23 @@ export function healthAndDraining(swarmOf: () => Swarm): void {
     assert.ok(answers >= ANSWERS_IN_GRACE_MIN, `${answers} answers of the old task`);
     const findKill = () => /^(\d+) signal 9$/m.exec(signals.output())?.[1];
     const killedS = Number(await until(findKill, { what: "the Engine's event of the kill" }));
-    await signals.end();
     assert.ok(killedS - Number.parseInt(signals.output(), 10) < DEFAULT_GRACE_S, signals.output());
   });
 
-  test("a stopping task does not wait for connections that clients keep", async () => {
+  test("a stopping task does not wait for connections that clients keep", async (t) => {
+    const own = ownOf(t);
+    const [name, port] = [own.name("kept"), own.port()];
     const grace = ["--stop-grace-period", `${KEPT_GRACE_MS / 1_000}s`];
-    const options = ["--publish", `${KEPT}:80`, "--replicas", "2", ...grace];
-    await swarm.create("kept", ...options, "nginx");
-    await swarm.meshApplied();
-    const urls = swarm.hosts.map(({ ip }) => `http://${ip}:${KEPT}/`);
+    const options = ["--publish", `${port}:80`, "--replicas", "2", ...grace];
+    await swarm.create(name, ...options, "nginx");
+    const urls = swarm.hosts.map(({ ip }) => `http://${ip}:${port}/`);
     const clients = { urls, keepAlive: true, connections: 8, pauseMs: 200, timeoutMs: 60_000 };
     await using load = await startLoad(swarm.client(), clients);
     await load.more(16);
     const askedAt = performance.now();
-    await swarm.docker("service", "scale", "--detach", "kept=1");
+    await swarm.docker("service", "scale", "--detach", `${name}=1`);
     const isStopped = async () => {
-      const running = (await swarm.tasks("kept")).filter(
-        ({ Status }) => Status.State === "running",
-      );
+      const running = (await swarm.tasks(name)).filter(({ Status }) => Status.State === "running");
       return running.length === 1;
     };
     await until(isStopped, { what: "a task to stop", timeoutMs: 2 * KEPT_GRACE_MS });
@@ -163,38 +165,39 @@ export function healthAndDraining(swarmOf: () => Swarm): void {
     const { failed, errors, slowestMs } = load.progress();
     assert.equal(failed, 0, JSON.stringify(errors));
     assertNoStall(slowestMs);
-    await swarm.remove("kept");
   });
 
-  test("an idle connection to a stopping task ends with a FIN, and is not reset", async () => {
-    await swarm.create("idle", "--publish", `${IDLE}:80`, "nginx");
-    await swarm.answering(IDLE);
+  test("an idle connection to a stopping task ends with a FIN, and is not reset", async (t) => {
+    const own = ownOf(t);
+    const [name, port] = [own.name("idle"), own.port()];
+    await swarm.create(name, "--publish", `${port}:80`, "nginx");
     const client = swarm.client();
     const request = "GET / HTTP/1.1\\r\\nHost: idle\\r\\n\\r\\n";
     const talks = await Promise.all(
       swarm.hosts.map(({ ip }) => {
-        const talk = `exec 3<>/dev/tcp/${ip}/${IDLE}; printf '${request}' >&3; cat <&3; sleep 1000`;
+        const talk = `exec 3<>/dev/tcp/${ip}/${port}; printf '${request}' >&3; cat <&3; sleep 1000`;
         return client.spawn(["bash", "-c", talk]);
       }),
     );
+    for (const talk of talks) own.defer(() => talk.end("SIGKILL"));
     await until(() => talks.every((talk) => talk.output().includes("200 OK")), {
       what: "the answers",
     });
-    await swarm.docker("service", "scale", "--detach", "idle=0");
+    await swarm.docker("service", "scale", "--detach", `${name}=0`);
     for (const host of swarm.hosts) {
-      const flows = ["conntrack", "-L", "-p", "tcp", "--dport", `${IDLE}`];
+      const flows = ["conntrack", "-L", "-p", "tcp", "--dport", `${port}`];
       await until(async () => (await host.execOk(flows)) === "", { what: "the flows' removal" });
     }
-    await swarm.remove("idle");
-    const closed = await client.execOk(["ss", "-Htn", "state", "close-wait", `dport = :${IDLE}`]);
-    await Promise.all(talks.map((talk) => talk.end("SIGKILL")));
+    await swarm.remove(name);
+    const closed = await client.execOk(["ss", "-Htn", "state", "close-wait", `dport = :${port}`]);
     assert.equal(closed.split("\n").filter(Boolean).length, swarm.hosts.length);
   });
 
   describe("a service of long connections", { concurrency: 1 }, () => {
+    const own = ownObjects(after, swarmOf);
     before(async () => {
       const timeout = ["--label", `weft.drain.timeout=${LONG_DRAIN_MS / 1_000}s`];
-      await create("late", `${LATE}:7`, SERVE_LATE, timeout);
+      await create(own.name("late"), `${LATE}:7`, SERVE_LATE, timeout);
     });
 
     test("a stop waits for a half-closed connection up to its limit", async () => {
@@ -233,6 +236,7 @@ export function healthAndDraining(swarmOf: () => Swarm): void {
       const [before] = await swarm.forwarding("late");
       const talk = `sleep 1000 | busybox nc ${swarm.manager.ip} ${LATE}`;
       const client = await swarm.client().spawn(["sh", "-c", talk]);
+      own.defer(() => client.end("SIGKILL"));
       await connected();
       const labels = [`weft.drain.timeout=${DRAIN_MS / 1_000}s`, "weft.drain.idle=none"];
       const label = labels.flatMap((each) => ["--label-add", each]);
@@ -243,7 +247,6 @@ export function healthAndDraining(swarmOf: () => Swarm): void {
       await errorOf("late", "draining, 1 connection");
       await isStopped("to be stopped though it is connected");
       assert.ok(performance.now() - askedAt >= DRAIN_MS);
-      await client.end("SIGKILL");
     });
   });
 
@@ -297,8 +300,7 @@ export function healthAndDraining(swarmOf: () => Swarm): void {
 
   async function create(name: string, port: string, script: string, options: readonly string[]) {
     const run = ["busybox", "sh", "-c", script];
-    await swarm.create(name, "--publish", port, ...options, ...run);
-    return await swarm.forwarding(name);
+    return await swarm.create(name, "--publish", port, ...options, ...run);
   }
 
   /** Waits until `docker service ps` shows this error for a task of the service. */

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, before, describe, it } from "node:test";
+import { after, afterEach, before, describe, it } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { REPOSITORY } from "../../../src/lab/directories.ts";
 import { DEBIAN_CLI, DOCKER_CLIS } from "../../../src/lab/docker-clis.ts";
@@ -21,6 +21,7 @@ import {
 } from "../../support/earlier-version.ts";
 import { startKnot, TSIG_SECRET } from "../../support/knot.ts";
 import { Guide } from "../../support/manual/guide.ts";
+import { ownObjects } from "../../support/own-objects.ts";
 import { type Pebble, startIssuer, startPebble } from "../../support/pebble.ts";
 import { Swarm } from "../../support/swarm.ts";
 
@@ -35,18 +36,17 @@ const CREATE = `docker service create -d --name shop --label weft.http.host=${SH
 const skip =
   (await labUnavailable()) ?? (await EarlierVersion.unavailable(PREVIOUS_RELEASE)) ?? false;
 
-/** Each test continues with the state of the one before. */
+/** The tests share the ACME account and the service `shop` with its certificate, which the second test creates. */
 describe("certificates of host names", { skip }, () => {
   let swarm: Swarm;
   let pebble: Pebble;
   let second: Awaited<ReturnType<typeof startIssuer>>;
   let authority: TestAuthority;
-  let leader: Host;
   let guide: Guide;
   let first: string;
+  const own = ownObjects(afterEach, () => swarm);
   before(async () => {
     swarm = await Swarm.create({ hosts: 2, clients: 1 });
-    leader = swarm.manager;
     // The challenges go to the worker.
     const [client, { ip }] = [swarm.client(), swarm.host(2)];
     pebble = await startPebble(client, ip);
@@ -81,12 +81,12 @@ describe("certificates of host names", { skip }, () => {
   });
   after(async () => await swarm?.[Symbol.asyncDispose]());
 
-  /** Types commands on the leader. Resolves with all their output. */
+  /** Types commands on the manager. Resolves with all their output. */
   async function sh(commands: string, stdin = ""): Promise<string> {
     const programs = `weft() { ${WEFT} "$@"; }; docker() { ${DOCKER_CLIS[0]} "$@"; }`;
     const script = `${programs}; mkdir -p ${guide.directory}; cd ${guide.directory}; exec 2>&1; ${commands}`;
     const env = { DOCKER_HOST: "unix:///run/weft.sock" };
-    return await leader.execOk(["sh", "-ec", script], { stdin, env, timeoutMs: WAIT_MS });
+    return await swarm.manager.execOk(["sh", "-ec", script], { stdin, env, timeoutMs: WAIT_MS });
   }
 
   function shows(commands: string, expected: RegExp): Promise<unknown> {
@@ -131,7 +131,7 @@ describe("certificates of host names", { skip }, () => {
 
   const label = (service: string, text: string) =>
     sh(`docker service update -d --label-add weft.http.${text} ${service}`);
-  const issued = () => pebble.log().match(/Issued certificate/g)?.length;
+  const issued = () => pebble.log().match(/Issued certificate/g)?.length ?? 0;
 
   it("no issuer is called before ACME is enabled", async () => {
     const enable = `weft acme enable --email me@example.com --directory ${pebble.directory}`;
@@ -141,12 +141,13 @@ describe("certificates of host names", { skip }, () => {
   });
 
   it("no order begins while another service has port 80, and the first one succeeds after that", async () => {
-    await sh("docker service create -d --name old -p 80:80 --replicas 0 nginx");
+    const old = own.name("old");
+    await sh(`docker service create -d --name ${old} -p 80:80 --replicas 0 nginx`);
     await guide.run("Get a certificate");
     await swarm.converged("shop");
-    await shows("weft why shop", /no certificate, because service old has port 80/);
+    await shows("weft why shop", new RegExp(`no certificate, because service ${old} has port 80`));
     assert.doesNotMatch(pebble.log(), /order-plz/);
-    await sh("docker service update -d --publish-rm 80 old");
+    await sh(`docker service update -d --publish-rm 80 ${old}`);
     await guide.run("Check it");
     first = await served(SHOP);
     assert.doesNotMatch(swarm.manager.daemonLog(), /no certificate is issued/);
@@ -168,45 +169,52 @@ describe("certificates of host names", { skip }, () => {
   });
 
   it("a service that is removed and created again has the same certificate", async () => {
+    const before = issued();
     await swarm.remove("shop");
     await sh(CREATE);
     await served(SHOP, first);
-    assert.equal(issued(), 2);
+    assert.equal(issued(), before);
   });
 
-  it("a stack's secret is served, replaced by a deploy, and protected", async () => {
-    const tasks = new Set<string>();
-    for (const lineEnd of ["\n", "\r\n"]) {
-      const notBeforeMs = Date.now() - DAY_MS;
-      const { leaf, key } = await authority.issue({ hosts: ["*.example.com"], notBeforeMs });
-      await sh("cat > fullchain.pem", (authority.intermediate + leaf).replaceAll("\n", lineEnd));
-      await sh("cat > privkey.pem", key);
-      await guide.run("Use your own certificate");
-      await served(WIKI, new X509Certificate(leaf).fingerprint256);
-      for (const { id } of await swarm.converged("wiki_web")) tasks.add(id);
-    }
-    assert.equal(tasks.size, 1);
-    await shows("docker secret rm wiki_site", /in use by the following service: wiki_web/);
-    await shows(
-      `cp fullchain.pem site.pem; ${DEPLOY}`,
-      /keeps its certificate.* has no private key/,
-    );
-  });
+  describe("of a stack with its own secret", () => {
+    ownObjects(after, () => swarm).name("wiki");
 
-  it("a name keeps its certificate through a worse secret and a failing order", async () => {
-    await staysValid(WIKI, async () => {
-      const { leaf, key } = await authority.issue({ hosts: [WIKI] });
-      await sh(`cat > site.pem; ${DEPLOY}`, leaf + key);
-      await shows("weft why wiki_web", /clients get the earlier .* lacks the intermediate/);
-      await pebble.setBroken(WIKI, true);
-      await label("wiki_web", "tls=auto");
-      await sh("docker secret rm wiki_site");
-      await shows("weft why wiki_web", /from the secret wiki_site, because the issuer's challenge/);
-      await pebble.setBroken(WIKI, false);
-      await sh("weft acme retry");
-      await issuedBy(pebble, WIKI);
+    it("a stack's secret is served, replaced by a deploy, and protected", async () => {
+      const tasks = new Set<string>();
+      for (const lineEnd of ["\n", "\r\n"]) {
+        const notBeforeMs = Date.now() - DAY_MS;
+        const { leaf, key } = await authority.issue({ hosts: ["*.example.com"], notBeforeMs });
+        await sh("cat > fullchain.pem", (authority.intermediate + leaf).replaceAll("\n", lineEnd));
+        await sh("cat > privkey.pem", key);
+        await guide.run("Use your own certificate");
+        await served(WIKI, new X509Certificate(leaf).fingerprint256);
+        for (const { id } of await swarm.converged("wiki_web")) tasks.add(id);
+      }
+      assert.equal(tasks.size, 1);
+      await shows("docker secret rm wiki_site", /in use by the following service: wiki_web/);
+      await shows(
+        `cp fullchain.pem site.pem; ${DEPLOY}`,
+        /keeps its certificate.* has no private key/,
+      );
     });
-    await sh("docker stack rm wiki");
+
+    it("a name keeps its certificate through a worse secret and a failing order", async () => {
+      await staysValid(WIKI, async () => {
+        const { leaf, key } = await authority.issue({ hosts: [WIKI] });
+        await sh(`cat > site.pem; ${DEPLOY}`, leaf + key);
+        await shows("weft why wiki_web", /clients get the earlier .* lacks the intermediate/);
+        await pebble.setBroken(WIKI, true);
+        await label("wiki_web", "tls=auto");
+        await sh("docker secret rm wiki_site");
+        await shows(
+          "weft why wiki_web",
+          /from the secret wiki_site, because the issuer's challenge/,
+        );
+        await pebble.setBroken(WIKI, false);
+        await sh("weft acme retry");
+        await issuedBy(pebble, WIKI);
+      });
+    });
   });
 
   it("the worker's disk and the logs have no key", async () => {
@@ -225,6 +233,7 @@ describe("certificates of host names", { skip }, () => {
 
   it("a worker that restarts without a manager keeps serving, a boot closes its port 443, and a restore brings the keys back", async () => {
     const [manager, worker] = [swarm.manager, swarm.host(2)];
+    const before = issued();
     await sh("weft backup cluster.backup");
     await manager.stopDaemon();
     await worker.restartDaemon();
@@ -254,32 +263,36 @@ describe("certificates of host names", { skip }, () => {
     await manager.startDaemon();
     await served(SHOP, first);
     assert.match(await sh("weft acme status"), /^ACME is enabled/);
-    assert.equal(issued(), 3);
+    assert.equal(issued(), before);
   });
 
   it("a manager of the previous release serves the certificates, and keeps them", async () => {
-    await sh("weft secret set own -", (await authority.issue({ hosts: [WIKI] })).pem);
-    await sh(
-      `docker service update -d ${[`host=${WIKI}`, "port=80", "tls=own"].map((each) => `--label-add weft.http.${each}`).join(" ")} old`,
-    );
-    await sh(
-      "echo A=1 | weft secret set dns -; weft acme dns unused.test --provider rfc2136 --secret dns",
-    );
+    const before = issued();
+    const [service, credentials, secret] = [own.name("own"), own.name("keys"), own.name("site")];
+    const host = `${service}.example.com`;
+    await sh(`weft secret set ${secret} -`, (await authority.issue({ hosts: [host] })).pem);
+    const labels = [`host=${host}`, "port=80", `tls=${secret}`].map((one) => `-l weft.http.${one}`);
+    await sh(`docker service create -d --name ${service} --replicas 0 ${labels.join(" ")} nginx`);
+    await sh(`echo A=1 | weft secret set ${credentials} -`);
+    await sh(`weft acme dns unused.test --provider rfc2136 --secret ${credentials}`);
+    own.defer(() => sh("weft acme dns --remove unused.test"));
     const previous = await previousProgram();
     await swarm.manager.replaceDaemon(previous);
     await swarm.allReady();
     await served(SHOP, first);
-    assert.equal(await sh("docker secret ls --format {{.Name}} | sort"), "dns\nown\n");
+    assert.equal(
+      await sh("docker secret ls --format {{.Name}} | sort"),
+      `${credentials}\n${secret}\n`,
+    );
     // It writes the whole store again.
     await swarm.manager.dockerOk(["swarm", "update", "--autolock=true"], { cli: DEBIAN_CLI });
     await swarm.manager.dockerOk(["swarm", "update", "--autolock=false"], { cli: DEBIAN_CLI });
     await swarm.manager.replaceDaemon(WEFT);
     await served(SHOP, first);
-    assert.equal(issued(), 3);
+    assert.equal(issued(), before);
   });
 
   it("a name stays valid through a revocation, and a change to an issuer with a binding", async () => {
-    await swarm.forwarding("shop");
     await staysValid(SHOP, async () => {
       const old = await presented(swarm.manager, SHOP);
       await guide.run("Replace a stolen key");
@@ -312,23 +325,23 @@ describe("certificates of host names", { skip }, () => {
       `weft acme dns example.com --wildcard --provider rfc2136 --secret dns --resolver ${swarm.client().ip}`,
     );
     assert.match(
-      leader.daemonLog(),
+      swarm.manager.daemonLog(),
       /program=weft .*object="zone example.com" fields=.*hasWildcard/,
     );
     await shows("weft acme status", /^\*\.example\.com +- +ACME +20\S+ \S+ +20/m);
     await label("shop", `host=${SHOP},${PRIVATE}`);
     await served(SHOP, await served(PRIVATE));
-    assert.equal((await presented(leader, PRIVATE)).subjectAltName, "DNS:*.example.com");
+    assert.equal((await presented(swarm.manager, PRIVATE)).subjectAltName, "DNS:*.example.com");
     assert.doesNotMatch(await sh("weft acme status"), /^(shop|private)\S+[:,] /m);
-    assert.ok(!leader.daemonLog().includes(`host=${PRIVATE}`));
+    assert.ok(!swarm.manager.daemonLog().includes(`host=${PRIVATE}`));
   });
 
   it("those names stay valid through a return to the previous release", async () => {
     const previous = await previousProgram();
     await staysValid(PRIVATE, async () => {
-      await leader.replaceDaemon(previous);
+      await swarm.manager.replaceDaemon(previous);
       await swarm.allReady();
-      await leader.replaceDaemon(WEFT);
+      await swarm.manager.replaceDaemon(WEFT);
       await shows("weft acme status", /^private\S+ +shop +\*\.example\.com /m);
     });
     await sh("weft acme dns --remove example.com");
@@ -339,7 +352,7 @@ describe("certificates of host names", { skip }, () => {
       await sh("docker node promote n2");
       await shows("docker node ls", /Reachable/);
       await shows("docker node demote n1", /demoted|already a worker/);
-      leader = swarm.host(2);
+      swarm.manager = swarm.host(2);
       await shows("docker node ls", /n2 .*Leader/);
       await shows(`weft acme renew ${SHOP}`, /has a new certificate/);
     });

@@ -1,6 +1,6 @@
 /** Clients keep their connections while a floating address moves between real hosts. Then keepalived holds it instead. */
 import assert from "node:assert/strict";
-import { after, before, describe, test } from "node:test";
+import { after, afterEach, before, beforeEach, describe, test } from "node:test";
 import type { Host } from "../../../src/lab/host.ts";
 import { lanAddress } from "../../../src/lab/lan.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
@@ -17,6 +17,7 @@ import {
   startClients,
   startKeepalived,
 } from "../../support/kept/kept-service.ts";
+import { ownObjects } from "../../support/own-objects.ts";
 import { Swarm } from "../../support/swarm.ts";
 
 const skip = (await labUnavailable()) ?? false;
@@ -28,12 +29,25 @@ const SYSTEMD_STOPS =
 
 describe("connections to a floating address", { skip }, () => {
   let swarm: Swarm;
+  let allClients: KeptClients;
+  /** They have source addresses of their own in each test. */
   let clients: KeptClients;
+  const own = ownObjects(afterEach, () => swarm);
 
   before(async () => {
     swarm = await Swarm.create({ hosts: 3, clients: 1, images: ["node"], ipv6: true });
     await createKeptService(swarm, ADDRESSES);
-    clients = await startClients(swarm);
+    allClients = await startClients(swarm);
+  });
+  beforeEach(async () => {
+    const { ipv4, ipv6 } = lanAddress(own.clientNumber());
+    for (const cidr of [`${ipv4}/24`, `${ipv6}/64`]) {
+      await swarm.client().addAddress(cidr);
+      own.defer(() => swarm.client().removeAddress(cidr));
+    }
+    clients = allClients.from([ipv4, ipv6]);
+    own.defer(() => clients.close());
+    own.defer(() => clients.endStreams());
   });
   after(() => swarm[Symbol.asyncDispose]());
 
@@ -50,6 +64,8 @@ describe("connections to a floating address", { skip }, () => {
 
   test("a drain of the holder loses no request, and no connection to the other nodes' tasks", async () => {
     const drained = swarm.host(2);
+    await moveTo(drained);
+    await openTo(swarm.hosts);
     await losesNoRequest(async () => {
       await survive([drained.name]);
       await swarm.docker("node", "update", "--availability", "drain", drained.name);
@@ -69,6 +85,7 @@ describe("connections to a floating address", { skip }, () => {
     await swarm.allReady();
     await swarm.forwarding(SERVICE);
     await moveTo(host);
+    await openTo(swarm.hosts);
     await losesNoRequest(async () => {
       await survive([host.name]);
       await host.stopDaemon();
@@ -83,6 +100,7 @@ describe("connections to a floating address", { skip }, () => {
   test("connections survive the holder's loss of its network, and its return", async () => {
     const [others, away] = [[swarm.host(1), swarm.host(2)], swarm.host(3)];
     await moveTo(away);
+    await openTo(swarm.hosts);
     await away.cut();
     await survive([away.name]);
     await openTo(others);
@@ -96,7 +114,6 @@ describe("connections to a floating address", { skip }, () => {
   for (const role of ["holder", "standby"])
     test(`connections survive if the client learns the MAC address of a ${role} that returns from a cut`, async () => {
       const [others, away] = [[swarm.host(1), swarm.host(2)], swarm.host(3)];
-      await clients.close();
       await moveTo(role === "holder" ? away : swarm.host(2));
       const mac = (await away.execOk(["cat", "/sys/class/net/eth0/address"])).trim();
       await away.loss(100);
@@ -133,7 +150,6 @@ describe("connections to a floating address", { skip }, () => {
 
   test("with the manual's configuration, keepalived moves an address at which the mesh answers", async () => {
     const hosts = [swarm.host(1), swarm.host(2)];
-    await clients.close();
     await swarm.docker(
       "service",
       "update",

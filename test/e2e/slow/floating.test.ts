@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, before, describe, it } from "node:test";
+import { after, afterEach, before, describe, it } from "node:test";
 import { REPOSITORY } from "../../../src/lab/directories.ts";
 import type { Host } from "../../../src/lab/host.ts";
 import { httpGet, tryGet, untilAnswered } from "../../../src/lab/http-get.ts";
@@ -18,6 +18,7 @@ import {
 import { moveFloating } from "../../support/floating-move.ts";
 import { whileCutOff } from "../../support/half-dead.ts";
 import { exampleCommands } from "../../support/manual/examples.ts";
+import { ownObjects } from "../../support/own-objects.ts";
 import { Swarm, weft } from "../../support/swarm.ts";
 
 const [EXAMPLE = ""] = exampleCommands(
@@ -46,8 +47,10 @@ const CLOSED_TUNNEL =
 const skip =
   (await labUnavailable()) ?? (await EarlierVersion.unavailable(PREVIOUS_RELEASE)) ?? false;
 
+/** The tests share the service `web` and the stack `shop` with their addresses, which the first tests create. */
 describe("a floating address", { skip }, () => {
   let swarm: Swarm;
+  const own = ownObjects(afterEach, () => swarm);
   const run = async (...args: string[]) => (await weft(swarm.manager, ...args)).stdout;
   const answered = (url = `http://${IPV4}/`) => untilAnswered(swarm.client(), url);
 
@@ -158,6 +161,7 @@ describe("a floating address", { skip }, () => {
     const n2 = swarm.host(2);
     await moveTo(n2);
     await n2.execOk(["nft", CLOSED_TUNNEL]);
+    own.defer(() => n2.execOk(["nft", "add table inet closed; delete table inet closed"]));
     await holder(IPV4, (one) => one !== n2);
     await answered();
     await whySays(/192.168.99.50 passes over n2: its tunnel reaches no task of/);
@@ -207,6 +211,7 @@ describe("a floating address", { skip }, () => {
 
   it("moves when its holder dies, and does not move back", async (t) => {
     const n2 = swarm.host(2);
+    for (const address of [IPV4, IPV6]) await moveTo(n2, address);
     const urls = [`http://${IPV4}/`];
     await using load = await startLoad(swarm.client(), { urls, timeoutMs: 200, pauseMs: 20 });
     await n2.crash();
@@ -230,9 +235,9 @@ describe("a floating address", { skip }, () => {
     await isStillWith(next);
     await moveTo(n2);
     await n2.stopDaemon();
+    own.defer(() => n2.startDaemon());
     await holder(IPV4, (one) => one !== n2);
     await answered();
-    await n2.startDaemon();
   });
 
   it("moves from and to a node of the previous release", async () => {
@@ -241,6 +246,7 @@ describe("a floating address", { skip }, () => {
     for (const address of [IPV4, IPV6]) await moveTo(n2, address);
     const logged = n2.daemonLog().length;
     await n2.replaceDaemon(previous);
+    own.defer(() => n2.replaceDaemon(WEFT));
     await swarm.allReady();
     const kept = await askKeeper(n2, "/addresses");
     for (const address of [IPV4, IPV6]) assert.ok(kept.includes(`"${address}"`), kept);
@@ -252,7 +258,6 @@ describe("a floating address", { skip }, () => {
     await httpGet(swarm.client(), `http://${n2.ip}/`);
     assert.doesNotMatch(n2.daemonLog().slice(logged), /decoded|exchange of gossip/);
     await moveTo(swarm.host(3));
-    await n2.replaceDaemon(WEFT);
   });
 
   it("leaves a drained node, and a node that leaves the cluster", async () => {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, before, describe, it } from "node:test";
+import { after, afterEach, before, describe, it } from "node:test";
 import { REPOSITORY } from "../../../src/lab/directories.ts";
 import type { Host } from "../../../src/lab/host.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
@@ -14,6 +14,7 @@ import {
 } from "../../support/earlier-version.ts";
 import { unharmed } from "../../support/load.ts";
 import { Guide } from "../../support/manual/guide.ts";
+import { ownObjects } from "../../support/own-objects.ts";
 import { probe } from "../../support/probing.ts";
 import { type RunningTask, Swarm, weft } from "../../support/swarm.ts";
 
@@ -34,9 +35,10 @@ const nameOf = ({ containerID }: RunningTask) => containerID.slice(0, 12);
 const skip =
   (await labUnavailable()) ?? (await EarlierVersion.unavailable(PREVIOUS_RELEASE)) ?? false;
 
-/** Each test continues with the state of the one before. */
+/** The tests of sticky clients share the stack `app`, and compare with its first slots. */
 describe("the choice of a task", { skip }, () => {
   let swarm: Swarm;
+  const own = ownObjects(afterEach, () => swarm);
   before(async () => {
     swarm = await Swarm.create({ hosts: 3, images: ["nginx", "busybox"] });
     for (const address of CLIENTS) await swarm.client().addAddress(`${address}/24`);
@@ -71,57 +73,70 @@ describe("the choice of a task", { skip }, () => {
   }
 
   it("warns of a node label that no node has, and refuses labels that contradict each other", async () => {
-    const create = ["service", "create", "-d", "--replicas", "0", "--name", "idle", "-p", "90:80"];
+    const create = [
+      "service",
+      "create",
+      "-d",
+      "--replicas",
+      "0",
+      "--name",
+      own.name("idle"),
+      "-p",
+      `${own.port()}:80`,
+    ];
     const prefer = [...create, "--label", "weft.balance.prefer=zone"];
     const refusal = await swarm.refused(...prefer, "-l", "weft.balance.sticky=client", "nginx");
     assert.match(refusal, /contradict each other/);
     const { stderr } = await swarm.manager.docker([...prefer, "nginx"]);
     assert.match(stderr, /no node has the label zone/);
-    await swarm.remove("idle");
   });
 
-  it("each node uses its zone's task, and follows a changed node label", async () => {
-    const replace = { "--name near": "--name web", "8084:80": "8080:80" };
-    await new Guide("guides/balancing.md#near-tasks", swarm.lab, {
-      operator: "n1",
-      replace,
-    }).finish();
-    const tasks = await swarm.forwarding("web");
-    const [east, west] = [false, true].map((isWest) =>
-      nameOf(tasks.find(({ host }) => (host.name === "n3") === isWest) ?? assert.fail()),
-    );
-    const used = async () =>
-      await Promise.all(swarm.hosts.map(async (one) => [...new Set(await answersOf(one, 8080))]));
-    assert.deepEqual(await used(), [[east], [east], [west]]);
-    const { stdout } = await weft(swarm.manager, "mesh", "web");
-    assert.match(stdout, /web\.\d .* n3 +live .*live 100%/);
-    assert.match(stdout, /web: each node uses tasks on nodes with the same node.labels.zone/);
-    const free = swarm.hosts.findIndex((host) => tasks.every((task) => task.host !== host));
-    await swarm.docker("node", "update", "--label-add", "zone=west", `n${free + 1}`);
-    await until(async () => (await used())[free]?.join() === west, { what: "the other zone" });
-  });
+  describe("a service that prefers near tasks", () => {
+    const shared = ownObjects(after, () => swarm);
+    const [web, port] = [shared.name("web"), shared.port()];
 
-  it("a canary gets its share through every node, until the rollback", async () => {
-    const stable = (await swarm.running("web")).map(nameOf);
-    const change = ["--label-add", "weft.update.canary=20%", "--env-add", "VERSION=2"];
-    await swarm.docker("service", "update", "-d", ...change, "web");
-    const shown = async () => (await weft(swarm.manager, "mesh", "web")).stdout;
-    await until(async () => /\(canary\)(?:.*live 20%){3}/.test(await shown()), {
-      what: "the canary",
-      ...WAIT,
+    it("each node uses its zone's task, and follows a changed node label", async () => {
+      const replace = { "--name near": `--name ${web}`, "8084:80": `${port}:80` };
+      await new Guide("guides/balancing.md#near-tasks", swarm.lab, {
+        operator: "n1",
+        replace,
+      }).finish();
+      const tasks = await swarm.forwarding(web);
+      const [east, west] = [false, true].map((isWest) =>
+        nameOf(tasks.find(({ host }) => (host.name === "n3") === isWest) ?? assert.fail()),
+      );
+      const used = async () =>
+        await Promise.all(swarm.hosts.map(async (one) => [...new Set(await answersOf(one, port))]));
+      assert.deepEqual(await used(), [[east], [east], [west]]);
+      const { stdout } = await weft(swarm.manager, "mesh", web);
+      assert.match(stdout, /web\.\d .* n3 +live .*live 100%/);
+      assert.match(stdout, /web: each node uses tasks on nodes with the same node.labels.zone/);
+      const free = swarm.hosts.findIndex((host) => tasks.every((task) => task.host !== host));
+      await swarm.docker("node", "update", "--label-add", "zone=west", `n${free + 1}`);
+      await until(async () => (await used())[free]?.join() === west, { what: "the other zone" });
     });
-    for (const host of swarm.hosts) {
-      const count = (await answersOf(host, 8080, 400)).filter(
-        (one) => !stable.includes(one),
-      ).length;
-      // Other counts have a chance below 1 in 10^8.
-      assert.ok(count >= 35 && count <= 130, `${count} of 400 through ${host.name}`);
-    }
-    const { stdout } = await weft(swarm.manager, "trace", "web");
-    assert.match(stdout, /^20% of connections$[^]*^80% of connections$/m);
-    await swarm.docker("service", "rollback", "-d", "web");
-    await until(async () => !(await shown()).includes("canary"), { what: "its end", ...WAIT });
-    await swarm.remove("web");
+
+    it("a canary gets its share through every node, until the rollback", async () => {
+      const stable = (await swarm.running(web)).map(nameOf);
+      const change = ["--label-add", "weft.update.canary=20%", "--env-add", "VERSION=2"];
+      await swarm.docker("service", "update", "-d", ...change, web);
+      const shown = async () => (await weft(swarm.manager, "mesh", web)).stdout;
+      await until(async () => /\(canary\)(?:.*live 20%){3}/.test(await shown()), {
+        what: "the canary",
+        ...WAIT,
+      });
+      for (const host of swarm.hosts) {
+        const count = (await answersOf(host, port, 400)).filter(
+          (one) => !stable.includes(one),
+        ).length;
+        // Other counts have a chance below 1 in 10^8.
+        assert.ok(count >= 35 && count <= 130, `${count} of 400 through ${host.name}`);
+      }
+      const { stdout } = await weft(swarm.manager, "trace", web);
+      assert.match(stdout, /^20% of connections$[^]*^80% of connections$/m);
+      await swarm.docker("service", "rollback", "-d", web);
+      await until(async () => !(await shown()).includes("canary"), { what: "its end", ...WAIT });
+    });
   });
 
   let slots: readonly number[];
@@ -170,8 +185,7 @@ describe("the choice of a task", { skip }, () => {
   it("a node of the previous release keeps the slots", async () => {
     const sleep = ["--stop-signal", "SIGKILL", "busybox", "sleep", "100000"];
     const there = ["--network", "app_default", "--constraint", "node.hostname==n3"];
-    const [client = assert.fail()] = await swarm.create("client", ...there, ...sleep);
-    await swarm.meshApplied();
+    const [client = assert.fail()] = await swarm.create(own.name("client"), ...there, ...sleep);
     assert.equal((await virtualIPAnswers(client)).size, 1);
     const previous = await previousProgram();
     const host = swarm.host(3);
