@@ -85,6 +85,24 @@ test("each absence has the whole wait, and a short one changes nothing", async (
   assert.deepEqual([only(cluster).id, tasksOf(cluster).length], [id, 1]);
 });
 
+for (const [what, state, spread] of [
+  ["a running task waits", "running", ""],
+  ["a failed task does not wait", "failed", "n2:1"],
+] as const) {
+  test(`${what} for a node that is only suspected`, async () => {
+    await using cluster = await database({}, []);
+    const task = only(cluster);
+    await cluster.store.update((tx) => {
+      const node = tx.get("node", "n1") ?? assert.fail();
+      const message = STATUS_MESSAGES.silentHost;
+      tx.put("node", { ...node, status: { ...node.status, state: "unknown", message } });
+      tx.put("task", { ...task, status: { ...task.status, state } });
+    });
+    await cluster.advance(10_000);
+    assert.equal(cluster.spread("db"), spread);
+  });
+}
+
 test("the next leader waits the whole time again, whatever its clock shows", async () => {
   await using cluster = await database();
   await cluster.changeNode("n1", { state: "down" });
