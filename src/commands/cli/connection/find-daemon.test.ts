@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { execFile, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
-import { createServer, type Server } from "node:http";
-import type { AddressInfo } from "node:net";
+import { createServer, globalAgent, type Server } from "node:http";
+import { type AddressInfo, connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
@@ -14,7 +14,7 @@ import { dockerLine } from "../help/unknown-command.ts";
 import { useOwnEnvironment } from "../testing/own-environment.ts";
 import { type DaemonLink, send } from "./daemon-request.ts";
 import { environmentFor } from "./docker-cli.ts";
-import { findDaemon, findManagerSocket } from "./find-daemon.ts";
+import { findDaemon, findManagerSocket, socketPathOf } from "./find-daemon.ts";
 import { stayOnThisHost } from "./local-commands.ts";
 
 const { env } = process;
@@ -107,6 +107,15 @@ describe("the daemon that a command asks", { skip }, () => {
   it("is the local one for this host's own Docker socket", async () => {
     env["DOCKER_HOST"] = "unix:///var/run/docker.sock";
     assert.equal(await asked(), "local");
+  });
+
+  it("is the one at Docker's path in a container that lacks Weft's own socket", async () => {
+    const mounted = socketPathOf(await daemon("mounted", "unix"));
+    // Every request reaches the test's daemon, and none this machine's Engine.
+    mock.method(globalAgent, "createConnection", () => connect(mounted));
+    env["DOCKER_HOST"] = "unix:///var/run/docker.sock";
+    const link = await findDaemon(undefined, `unix://${directory}/missing.sock`);
+    assert.equal(link.socketPath, "/var/run/docker.sock");
   });
 
   it("is the one that a child docker reaches, whatever its variables name", async () => {
