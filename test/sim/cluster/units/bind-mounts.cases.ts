@@ -125,6 +125,42 @@ for (const policy of ["stay", "leave"]) {
   });
 }
 
+scenario("bind mounts: a replica returns to its latest files", SIZE, async (stage) => {
+  const it = await written(stage, "stay");
+  it.n1.engine.setFiles("/srv", true);
+  await it.set(it.n2, "drain");
+  await it.set(it.n2, "active");
+  await it.scale(0);
+  await it.scale(1);
+  await it.expect("n1");
+});
+
+scenario("bind mounts: a replica returns when a task's end makes room", SIZE, async (stage) => {
+  const { cluster, random } = stage;
+  const it = await written(stage, "stay");
+  const Ports = [{ TargetPort: 80, PublishedPort: 8080, PublishMode: "host" }];
+  const publish = (name: string, EndpointSpec: { Ports: readonly object[] }) =>
+    update<ServiceSpec>(cluster, random, `/services/${name}`, (spec) => ({
+      ...spec,
+      EndpointSpec,
+    }));
+  await it.scale(0);
+  await publish("files1", { Ports });
+  await create(cluster, random, {
+    Name: "web1",
+    TaskTemplate: { ContainerSpec: { Image }, Placement: { Constraints: ["node.hostname==n2"] } },
+    Mode: { Replicated: { Replicas: 1 } },
+    EndpointSpec: { Ports },
+  });
+  await it.wait();
+  await it.scale(1);
+  await it.expect("n2", WAITS);
+  // The task with the port ends, and stays in its service's history.
+  await publish("web1", { Ports: [] });
+  await it.wait();
+  await it.expect("n2,n2");
+});
+
 scenario("bind mounts: an empty start is a problem until 'forget'", SIZE, async (stage) => {
   const it = await written(stage, "leave");
   await it.set(it.n2, "drain");
