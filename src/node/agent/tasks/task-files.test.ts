@@ -1,6 +1,7 @@
 /** Secrets and configs as files of tasks, on a simulated node with a real directory. */
 import assert from "node:assert/strict";
 import {
+  existsSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
@@ -196,13 +197,24 @@ test("a failed task has no files with which docker start could run it, also afte
   assert.deepEqual(filesOf(), []);
 });
 
-test("placeholders never pass for a task's secrets", async () => {
-  const files = new TaskFiles({
+const taskFiles = () =>
+  new TaskFiles({
     directory,
     log: silentLogger,
     ensureInMemory: async () => {},
     engine: node.engine,
   });
+
+test("the removal of placeholders ends before other work on the files begins", async () => {
+  const files = taskFiles();
+  leavePlaceholders(directory);
+  void files.removePlaceholders("t1");
+  await files.idle();
+  assert.equal(existsSync(join(directory, "t1")), false);
+});
+
+test("placeholders never pass for a task's secrets", async () => {
+  const files = taskFiles();
   const task = reading([secret("s1", "key")]);
   leavePlaceholders(directory);
   assert.equal(await files.secretsOf(task), undefined);
