@@ -42,6 +42,14 @@ it("no node's mark matches another program's rule after routing, in a request or
   }
 });
 
+it("a request for the host itself loses the mark that either reverse-path filter needs", () => {
+  for (const filtersPaths of [false, true]) {
+    const facts = { ...makeFacts(VIEW), filtersPaths, filtersPaths6: !filtersPaths };
+    const chain = desired(VIEW, facts).ruleset.get(TABLE)?.chains.get("unmark_input");
+    assert.match(chain?.rules[0]?.text ?? "", /goto unmark$/, filtersPaths ? "IPv4" : "IPv6");
+  }
+});
+
 function rulesOf(chain: string): string[] {
   return CHAINS?.get(chain)?.rules.map(({ text }) => text) ?? [];
 }
