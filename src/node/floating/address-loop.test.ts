@@ -72,6 +72,20 @@ test("a slow node leaves an address with its holder, which answers again after a
   });
 });
 
+test("a handover ends without a problem if another node has claimed the address since its start", async () => {
+  const begun = Promise.withResolvers<Takeover>();
+  let third = member(3, "alive");
+  const takeOver = async (takeover: Takeover) => begun.resolve(takeover);
+  const parts = { lan: { probe: () => turn([]) }, flows: { takeOver } };
+  const { loop, hasTaken } = startLoop(parts, () => third);
+  const { assertUnclaimed } = await begun.promise;
+  assertUnclaimed();
+  third = member(3, "alive", { term: 2 });
+  assert.throws(assertUnclaimed, /another node has taken/);
+  await loop.stop();
+  assert.deepEqual([hasTaken(), loop.status.problem], [false, undefined]);
+});
+
 test("the handover of a node that was cut off learns when the real holder answers again", async (t) => {
   const taken = Promise.withResolvers<Takeover>();
   let macs: readonly string[] = [];

@@ -216,19 +216,26 @@ export class AddressLoop {
     const known = this.#claimants();
     const isAnswered = async (waitMs: number) =>
       program === undefined && (await this.#ask(link, waitMs)).length > 0;
-    const isTaken = async () =>
-      (await isAnswered(LAST_ASK_MS)) || !this.#claimants().isSubsetOf(known);
     const hasRival = term === 0 ? () => isAnswered(PROBE_MS) : undefined;
+    const giveUp = (): never => {
+      held.resolve(false);
+      throw new ConflictError("another node has taken the address");
+    };
+    const assertUnclaimed = () => {
+      if (!this.#claimants().isSubsetOf(known)) giveUp();
+    };
     const hold = async () => {
       // A busy kernel can take seconds for the handover's rules. Meanwhile a cut may end, or another node may take the address.
-      if (!isPlanned && (await isTaken())) {
-        held.resolve(false);
-        throw new ConflictError("another node has taken the address");
+      if (!isPlanned) {
+        if (await isAnswered(LAST_ASK_MS)) giveUp();
+        assertUnclaimed();
       }
       await holdings.take({ address, link: link.name, term }, () => this.#announce(link));
       held.resolve(true);
     };
-    flows.takeOver({ address, from, isPlanned, hasRival }, hold).catch(held.reject);
+    flows
+      .takeOver({ address, from, isPlanned, hasRival, assertUnclaimed }, hold)
+      .catch(held.reject);
     if (!(await held.promise)) return;
     if (program !== undefined) this.#state = { ...this.#state, burst: 0 };
     log.info("this node holds a floating address", { address, link: link.name, term });

@@ -1,7 +1,8 @@
 /** Handovers in a test's daemon. Unix sockets stand for the gossip's port, and the test does the work of `hold`. */
+import { execFileSync } from "node:child_process";
 import { connect, createServer, type Socket } from "node:net";
 import { buffer } from "node:stream/consumers";
-import { systemClock } from "../../../src/base/clock.ts";
+import { type Clock, systemClock } from "../../../src/base/clock.ts";
 import type { Nft } from "../../../src/kernel/nft/nft.ts";
 import { runTool } from "../../../src/kernel/system/run.ts";
 import { PATIENCE } from "../../../src/lab/patience.ts";
@@ -16,7 +17,13 @@ export type CutRequests = "lost" | "late" | "rivalled";
 export type HandoverCall =
   | { readonly step: "mesh"; readonly nodeID: string; readonly mesh: Mesh }
   /** Answers when the handover calls `hold`. The requests do not use the LAN, so only `requests` disturbs them. */
-  | { readonly step: "take"; readonly move: Takeover; readonly requests?: CutRequests }
+  | {
+      readonly step: "take";
+      readonly move: Pick<Takeover, "address" | "from" | "isPlanned">;
+      readonly requests?: CutRequests;
+      /** The namespace of a host that also takes the address. It has claimed it when its interface has it. */
+      readonly rival?: string;
+    }
   /** Ends that call, and answers when the handover has ended. It does not wait for late requests. */
   | { readonly step: "held"; readonly failure?: string }
   | {
@@ -27,6 +34,13 @@ export type HandoverCall =
     }
   | { readonly step: "delay-resets"; readonly address: string }
   | { readonly step: "reset" };
+
+/** In an emulator, one node's waits for another one grow like the lab's other limits. */
+const PATIENT_CLOCK: Clock = {
+  ...systemClock,
+  timer: (name, delayMs, callback) =>
+    systemClock.timer(name, name === "within" ? delayMs * PATIENCE : delayMs, callback),
+};
 
 let handover: HostHandover | undefined;
 let mesh: Mesh | undefined;
@@ -45,7 +59,7 @@ export async function perform(
     case "mesh":
       mesh = call.mesh;
       handover ??= new HostHandover(
-        { ...components, nft: withPatientGuard(components.nft), clock: systemClock },
+        { ...components, nft: withPatientGuard(components.nft), clock: PATIENT_CLOCK },
         peersOf(call.nodeID, `${directory}/node-`),
       );
       return;
@@ -59,7 +73,10 @@ export async function perform(
           return held.promise;
         };
         const hasRival = async () => requests === "rivalled";
-        taking = Promise.resolve(handover?.takeOver({ ...call.move, hasRival }, hold));
+        const assertUnclaimed = () => assertLacks(call.rival, call.move.address);
+        taking = Promise.resolve(
+          handover?.takeOver({ ...call.move, hasRival, assertUnclaimed }, hold),
+        );
         taking.catch(reject);
       });
     case "held":
@@ -81,6 +98,12 @@ export async function perform(
     case "reset":
       return await handover?.reset();
   }
+}
+
+function assertLacks(namespace: string | undefined, address: string): void {
+  if (namespace === undefined) return;
+  const shown = execFileSync("ip", ["-n", namespace, "address", "show", "to", address]);
+  if (shown.length > 0) throw new Error("another node has taken the address");
 }
 
 /** In an emulator a handover takes longer than UDP flows wait for it. So that wait grows like the lab's other limits. */

@@ -1,6 +1,7 @@
 /** Connections follow a floating address to its next holder, on the real kernel. */
 import assert from "node:assert/strict";
 import { after, afterEach, before, beforeEach, describe, it } from "node:test";
+import { setTimeout as pause } from "node:timers/promises";
 import { PATIENCE } from "../../../src/lab/patience.ts";
 import { until } from "../../../src/lab/until.ts";
 import { FORGET_MS } from "../../../src/node/floating/flows/old-holder.ts";
@@ -26,6 +27,8 @@ const tableOfKilledDaemon = (address: string) =>
   `table ip weft_delay_${inHex(address)} { chain unknown_connection { }; }`;
 /** `conntrack` exits with status 1 if it finds no entry. */
 const FORGET_UDP = "for family in ipv4 ipv6; do conntrack -D -p udp -f $family || [ $? = 1 ]; done";
+/** The time in which a second node must not get ready for the address. */
+const SECOND_NODE_MS = 500;
 const ARP_SENDER = "net.ipv4.conf.all.arp_announce";
 const TASK_OF = { h1: "a1", h2: "b1", h3: "c1" } as const;
 
@@ -194,6 +197,28 @@ for (const hook of ["newest", "none"] as const) {
       await move(1);
       await survive();
     });
+
+    // The fast path has no part in this.
+    if (hook === "none")
+      it("keeps all flows if a second node begins to take the address during a planned move", async () => {
+        await openToAllTasks();
+        const [from, { namespace: rival }, second] = hosts;
+        const refusals: Promise<unknown>[] = [];
+        const whenReady = async (address: string) => {
+          const move = { address, from: from.node.index, isPlanned: true };
+          const taking = second.handover({ step: "take", move, rival }).then(() => "taken", String);
+          refusals.push(taking);
+          // Only the first handover's last list has these flows.
+          await clients.open(flowsTo([address], PORT, 6, ["idle"]));
+          assert.equal(await Promise.race([taking, pause(SECOND_NODE_MS, "waits")]), "waits");
+        };
+        await move(1, { whenReady });
+        for (const refusal of await Promise.all(refusals))
+          assert.match(String(refusal), /another node has taken/);
+        await survive();
+        await move(2);
+        await survive();
+      });
 
     for (const requests of ["lost", "late"] as const)
       it(`keeps the flows if a node that was cut off takes the address and gives way, with ${requests} requests`, async () => {

@@ -10,6 +10,8 @@ export interface Takeover {
   readonly isPlanned: boolean;
   /** Resolves with whether another holder answers on the LAN. Absent unless this node was cut off when it took the address. */
   readonly hasRival?: (() => Promise<boolean>) | undefined;
+  /** Throws if another node has claimed the address since this takeover began. The flows have then left the last holder. */
+  readonly assertUnclaimed: () => void;
 }
 
 /** All waits are bounded. A failure costs connections and is logged, but it never keeps an address from moving. */
@@ -18,7 +20,7 @@ export interface FlowHandover {
   start(): Promise<void>;
   /**
    * Runs on the new holder, and calls `hold` once. `hold` adds the address, announces it, and sends the claim. Rejects
-   * only if `hold` rejects. Resolves when the connections have moved, which may be seconds after `hold`.
+   * only if `hold` or `assertUnclaimed` throws. Resolves when the connections have moved, which may be seconds after `hold`.
    */
   takeOver(move: Takeover, hold: () => Promise<void>): Promise<void>;
   /**

@@ -89,7 +89,7 @@ export class HostHandover implements FlowHandover {
   }
 
   async #takeOver(
-    { address, from, isPlanned, hasRival }: Takeover,
+    { address, from, isPlanned, hasRival, assertUnclaimed }: Takeover,
     hold: () => Promise<void>,
   ): Promise<void> {
     const to = this.#self()?.index;
@@ -103,7 +103,10 @@ export class HostHandover implements FlowHandover {
     const here = this.#here({ id: randomInt(2 ** 32), address, from, to });
     const ask = (node: MeshNode, request: Request) => this.#ask(node, request);
     const { log } = this.#components;
-    const taking = new NewHolder({ ask, hasRival, mesh: this.#peers.mesh, log }, here);
+    const taking = new NewHolder(
+      { ask, hasRival, assertUnclaimed, mesh: this.#peers.mesh, log },
+      here,
+    );
     this.#taking.set(address, taking);
     if (!isPlanned) this.#unplanned.set(address, taking);
     await taking.takeOver(isPlanned, hold);

@@ -16,7 +16,7 @@ import { GUARD_TCP } from "./rules.ts";
 /** After a death, datagrams wait this long at most for the lists. Then a flow without an entry is balanced again. */
 const GUARD_UDP = "udp timeout 2s";
 
-export interface NewHolderComponents extends Pick<Takeover, "hasRival"> {
+export interface NewHolderComponents extends Pick<Takeover, "hasRival" | "assertUnclaimed"> {
   /** Also for this node itself. */
   readonly ask: (node: MeshNode, request: Request) => Promise<Answer>;
   /** The present mesh, which may be newer than that of the handover's start. */
@@ -43,12 +43,14 @@ export class NewHolder {
     this.#targets = targetsOf(here.mesh, here.handover.address);
   }
 
-  /** Rejects only if `hold` rejects. */
+  /** Rejects only if `hold` or `assertUnclaimed` throws. */
   async takeOver(isPlanned: boolean, hold: () => Promise<void>): Promise<void> {
     const { address, from } = this.#here.handover;
     const first = isPlanned ? await this.#ask(from, "list") : undefined;
     this.#isPlanned = first !== undefined;
     try {
+      // Another node may have taken the address while `list` waited. Its flows would break now.
+      this.#components.assertUnclaimed();
       await (first === undefined ? this.#afterDeath(hold) : this.#asPlanned(first, hold));
     } finally {
       await this.#attempt(() => this.#here.tables.clear(this.#here.handover, "guarded"));

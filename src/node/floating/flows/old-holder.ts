@@ -16,6 +16,8 @@ import { GUARD_TCP, MOVE_S } from "./rules.ts";
 
 /** The address is dropped after this time if the new holder has not asked for the last list. */
 const CLOSE_WAIT_MS = 3_000;
+/** A second node waits for the first one's handover until that is this old. The gossip ends a request after 5 s. */
+const TURN_MS = 4_000;
 /** The release ends after this time if the new holder has not finished. */
 const END_WAIT_MS = 10_000;
 /** Neighbours may learn slowly, and a successor may ask late. So the entries outlast both release and handover by this time. */
@@ -31,6 +33,9 @@ export interface OldHolderComponents {
 
 /** A handover that the new holder has begun. */
 interface Begun {
+  /** The index of the new holder. */
+  readonly to: number;
+  readonly at: number;
   readonly ticket: number;
   readonly closed: PromiseWithResolvers<void>;
   readonly ended: PromiseWithResolvers<void>;
@@ -51,18 +56,34 @@ export class OldHolder {
   }
 
   async list(here: HandoverHere): Promise<Answer> {
-    // This node may announce the address after the new holder. It then gets packets of the new holder's connections.
-    await here.tables.assign(here.handover, "guarded", [GUARD_TCP]);
+    const { address, to } = here.handover;
+    const { clock } = this.#components;
+    // Two nodes begin at once if the first successor is drained too. The second one must not replace its ticket and rules.
+    const earlier = this.#begun.get(address);
+    if (earlier !== undefined && earlier.to !== to)
+      await within(
+        clock,
+        Math.max(0, earlier.at + TURN_MS - clock.monotonic()),
+        earlier.ended.promise,
+      );
     const ticket = randomInt(2 ** 32);
-    const begun: Begun = {
+    this.#begun.set(address, {
+      to,
+      at: clock.monotonic(),
       ticket,
       closed: Promise.withResolvers(),
       ended: Promise.withResolvers(),
-    };
-    const { address } = here.handover;
-    this.#begun.set(address, begun);
-    if (this.#forgetting.has(address)) this.#forgetLater(address);
-    return { flows: await this.#listed(here), ticket };
+    });
+    try {
+      // This node may announce the address after the new holder. It then gets packets of the new holder's connections.
+      await here.tables.assign(here.handover, "guarded", [GUARD_TCP]);
+      if (this.#forgetting.has(address)) this.#forgetLater(address);
+      return { flows: await this.#listed(here), ticket };
+    } catch (error) {
+      // The new holder gets no ticket, so the release would wait for its `end` in vain.
+      await this.end(here, ticket);
+      throw error;
+    }
   }
 
   /** Accepts no more connections, so this list is complete. */
