@@ -201,7 +201,8 @@ describe("services", { skip: (await labUnavailable()) ?? false }, () => {
     test("updates add and remove ports, single ones and ranges, without restarting a task", async () => {
       const [name, port] = [own.name("ports"), own.port(7)];
       const [range, pairs] = [port + 1, port + 4];
-      const before = (await swarm.create(name, "-p", `${port}:80`, "nginx")).map(({ id }) => id);
+      const tasks = await swarm.create(name, "-p", `${port}:80`, "--replicas", "2", "nginx");
+      const [before, traces] = [tasks.map(({ id }) => id), await swarm.tracesAtRest()];
       const update = (...args: string[]) =>
         swarm.docker("service", "update", "--detach", ...args, name);
       const [toOne, toEach] = [`${range}-${range + 2}`, `${pairs}-${pairs + 2}`];
@@ -227,6 +228,8 @@ describe("services", { skip: (await labUnavailable()) ?? false }, () => {
         (await swarm.running(name)).map(({ id }) => id),
         before,
       );
+      for (const [index, host] of swarm.hosts.entries())
+        await tracesReturnTo(host, traces[index] ?? {});
     });
 
     test("a port changes to host mode and back, and no node refuses it meanwhile", async () => {

@@ -349,6 +349,8 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
   ] as const) {
     it(`that ${where} has reset at its end can be opened again from the same port, to another task`, async () => {
       const [ask, name] = [ownRequest(), own.name("ending")];
+      // The task stays in the mesh, so its end cannot remove the old connection's entry.
+      mesh.publish(own.port(), [task]);
       mesh.publish(ask.port, [task]);
       await mesh.apply();
       await client.call({ call: "open", name, ...ask });

@@ -1,6 +1,6 @@
 /**
  * The names, ports and addresses of one test in a lab that it shares. No earlier test of the file has had them, so the test
- * meets no old service, socket or conntrack entry. One hook removes them, also after a failure.
+ * meets no old service, socket or conntrack entry. One hook removes what the test has made, also after a failure.
  */
 import assert from "node:assert/strict";
 
@@ -31,7 +31,7 @@ class Range {
 }
 
 const PORTS = new Range("published ports", 11_000, 11_999);
-/** The kernel gives none of these to a socket that names no port. */
+/** They lie below `ip_local_port_range`, so no other socket has one. */
 const CLIENT_PORTS = new Range("ports for clients", 20_000, 29_999);
 /** The hosts of both kinds of lab begin at 100, and their clients at 200. */
 const CLIENT_NUMBERS = new Range("addresses for clients", 110, 199);

@@ -131,7 +131,7 @@ describe("certificates of host names", { skip }, () => {
 
   const label = (service: string, text: string) =>
     sh(`docker service update -d --label-add weft.http.${text} ${service}`);
-  const issued = () => pebble.log().match(/Issued certificate/g)?.length ?? 0;
+  const issued = () => pebble.log().match(/Issued certificate/g)?.length;
 
   it("no issuer is called before ACME is enabled", async () => {
     const enable = `weft acme enable --email me@example.com --directory ${pebble.directory}`;
@@ -169,11 +169,10 @@ describe("certificates of host names", { skip }, () => {
   });
 
   it("a service that is removed and created again has the same certificate", async () => {
-    const before = issued();
     await swarm.remove("shop");
     await sh(CREATE);
     await served(SHOP, first);
-    assert.equal(issued(), before);
+    assert.equal(issued(), 2);
   });
 
   describe("of a stack with its own secret", () => {
@@ -233,7 +232,6 @@ describe("certificates of host names", { skip }, () => {
 
   it("a worker that restarts without a manager keeps serving, a boot closes its port 443, and a restore brings the keys back", async () => {
     const [manager, worker] = [swarm.manager, swarm.host(2)];
-    const before = issued();
     await sh("weft backup cluster.backup");
     await manager.stopDaemon();
     await worker.restartDaemon();
@@ -263,11 +261,10 @@ describe("certificates of host names", { skip }, () => {
     await manager.startDaemon();
     await served(SHOP, first);
     assert.match(await sh("weft acme status"), /^ACME is enabled/);
-    assert.equal(issued(), before);
+    assert.equal(issued(), 3);
   });
 
   it("a manager of the previous release serves the certificates, and keeps them", async () => {
-    const before = issued();
     const [service, credentials, secret] = [own.name("own"), own.name("keys"), own.name("site")];
     const host = `${service}.example.com`;
     await sh(`weft secret set ${secret} -`, (await authority.issue({ hosts: [host] })).pem);
@@ -289,7 +286,7 @@ describe("certificates of host names", { skip }, () => {
     await swarm.manager.dockerOk(["swarm", "update", "--autolock=false"], { cli: DEBIAN_CLI });
     await swarm.manager.replaceDaemon(WEFT);
     await served(SHOP, first);
-    assert.equal(issued(), before);
+    assert.equal(issued(), 3);
   });
 
   it("a name stays valid through a revocation, and a change to an issuer with a binding", async () => {

@@ -149,7 +149,9 @@ describe("connections to a floating address", { skip }, () => {
   });
 
   test("with the manual's configuration, keepalived moves an address at which the mesh answers", async () => {
-    const hosts = [swarm.host(1), swarm.host(2)];
+    // The first one gets the address and dies, so it must not be the manager.
+    const [holder, other] = [swarm.host(2), swarm.host(1)];
+    const hosts = [holder, other];
     await swarm.docker(
       "service",
       "update",
@@ -161,15 +163,15 @@ describe("connections to a floating address", { skip }, () => {
     for (const host of hosts) {
       const shown = () => host.execOk(["ip", "address", "show", "dev", "eth0"]);
       await until(async () => !(await shown()).includes(FLOATING), { what: "the address to go" });
-      await startKeepalived(host);
     }
-    const holder = await holderAmong(hosts, FLOATING);
+    await startKeepalived(holder);
+    await holderAmong(hosts, FLOATING);
+    await startKeepalived(other);
     await openTo(hosts, [FLOATING]);
     await clients.close();
     await holder.crash();
-    const others = hosts.filter((host) => host !== holder);
-    await holderAmong(others, FLOATING);
-    await openTo(others, [FLOATING]);
+    await holderAmong([other], FLOATING);
+    await openTo([other], [FLOATING]);
   });
 
   /** Opens flows until each address has reached the task of each of these hosts. */

@@ -20,7 +20,8 @@ import { FloatingLab, PORT } from "../floating/floating-lab.ts";
 import type { MoveHooks, Moves } from "../floating/moves.ts";
 
 const OWN_PORT = 443;
-const tablesOfThirdRelease = (address: string) => `
+/** Version 0.3.0 leaves these. */
+const oldTables = (address: string) => `
   table arp weft_keep_${inHex(address)} { chain questions { type filter hook input priority 0; }; }
   table ip weft_pass_${inHex(address)} { chain pass_on { type filter hook prerouting priority -170; }; }`;
 const tableOfKilledDaemon = (address: string) =>
@@ -419,7 +420,7 @@ for (const hook of ["newest", "none"] as const) {
     it("leaves nothing behind after a reset, not even the copy on lo of version 0.3.0", async () => {
       await openToAllTasks();
       await move(1);
-      await hosts[1].run("nft", tablesOfThirdRelease(addresses[0]));
+      await hosts[1].run("nft", oldTables(addresses[0]));
       await hosts[2].run("nft", tableOfKilledDaemon(addresses[0]));
       await hosts[1].run(
         "ip",
