@@ -4,6 +4,7 @@ import * as fc from "fast-check";
 import { type MeshService, NODE_INDEX_MAX } from "../../../shared/mesh/mesh.ts";
 import type { Outcome, Probe } from "../../../shared/mesh/trace-result.ts";
 import { desired } from "../desired/desired.ts";
+import { JUMP_PEERS_MIN } from "../desired/reply-routes.ts";
 import {
   makeEndpoint,
   makeFacts,
@@ -33,10 +34,11 @@ const SERVICES = [
 function mesh(
   services: readonly MeshService[] = SERVICES,
   more: { readonly reservesTooWidely?: true } = {},
+  nodes = NODES,
 ): TracedHost[] {
-  return NODES.map((node) => {
+  return nodes.map((node) => {
     const localLinks = TASKS.filter((task) => task.nodeIndex === node.index);
-    const peers = NODES.filter((other) => other !== node);
+    const peers = nodes.filter((other) => other !== node);
     const view = { ...makeView({ self: node, peers, services, localLinks }), ...more };
     return { node, state: desired(view, makeFacts(view)) };
   });
@@ -141,6 +143,17 @@ describe("the way of a packet", () => {
   for (const [name, one, outcome] of CELLS) {
     it(name, () => assert.deepEqual(trace(mesh(), one).outcome, outcome));
   }
+
+  it("is the same in a cluster whose size adds routing rules", () => {
+    const nodes = Array.from({ length: JUMP_PEERS_MIN + 1 }, (_, at) => ({
+      ...makeNode(at + 1),
+      // The tasks have the addresses of the later nodes.
+      ...(at >= NODES.length && { overlayAddress: `10.255.1.${at}` }),
+    }));
+    const hosts = mesh(SERVICES, {}, nodes);
+    for (const [name, one, outcome] of CELLS)
+      assert.deepEqual(trace(hosts, one).outcome, outcome, name);
+  });
 
   it("has no source in the ingress subnet at the port of a host name", () => {
     const http = { hosts: ["shop.test"], port: 80, tls: "off" } as const;

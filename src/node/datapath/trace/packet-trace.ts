@@ -3,7 +3,7 @@
 import { assert } from "../../../base/assert.ts";
 import { withPort } from "../../../base/net/host-port.ts";
 import { isOfIPv6, isWithin } from "../../../base/net/ip-address.ts";
-import type { Route } from "../../../kernel/routes/network-objects.ts";
+import { NO_TABLE, type Route } from "../../../kernel/routes/network-objects.ts";
 import { LINK, TABLE, TASK_LINK_PREFIX } from "../../../shared/mesh/kernel-names.ts";
 import { type MeshNode, tunnelAddressOf } from "../../../shared/mesh/mesh.ts";
 import { macOf } from "../../../shared/mesh/overlay-links.ts";
@@ -242,6 +242,8 @@ function routeOf(host: TracedHost, packet: Packet): Route | undefined {
   const { rules, routes } = host.state.network;
   const isIPv6 = isOfIPv6(packet.destination);
   for (const { mark, mask, table, from } of rules.values()) {
+    // The jump over the nodes' rules only saves time.
+    if (table === NO_TABLE) continue;
     if ((packet.mark & mask) >>> 0 !== mark || !isWithin(packet.source, from)) continue;
     return routes.get(`${table} ${isIPv6 ? "::/0" : "default"}`);
   }
