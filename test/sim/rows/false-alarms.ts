@@ -16,7 +16,8 @@ export async function falseAlarm(site: Site): Promise<string | undefined> {
   if (service === undefined || twin !== undefined || writes.isRewound) return undefined;
   const replicas = wantedReplicas(site, service.Mode.Replicated?.Replicas);
   if (replicas.length === 0 || !replicas.every((each) => isWhole(site, each))) return undefined;
-  if (service.Mode.Replicated && hasOtherWrites(site, replicas)) return undefined;
+  if (service.Mode.Replicated ? hasOtherWrites(site, replicas) : lacksWritesWhileAway(site))
+    return undefined;
   site.cluster.count("whole states");
   const answer = await site.ask<WhyAnswer>("GET", `/weft/why?name=${service.Name}`);
   const causes = answer.Services.flatMap(({ Causes }) => Causes);
@@ -53,6 +54,13 @@ function hasOtherWrites({ hosts, writes }: Site, replicas: readonly Replica[]): 
   return writes
     .of()
     .some((row) => hosts.some((it) => it.has(row)) && !homes.some(({ rows }) => rows.has(row)));
+}
+
+/** Whether a global task on a host without a daemon lacks some of its writes. A warning about it is true. */
+function lacksWritesWhileAway(site: Site): boolean {
+  return site.hosts
+    .filter((host) => !host.isRunning && !site.isDrained(host))
+    .some((host) => site.writes.of(host.name).some((row) => !host.rows.has(row)));
 }
 
 function servingReplicas(site: Site): readonly Replica[] {
