@@ -17,7 +17,8 @@ const AS_USER = [
   `HOME=${HOME}`,
   `TMPDIR=${HOME}`,
 ];
-const SETUP = [...AS_USER, `${HOME}/usr/bin/weft`, "setup"];
+/** The lab names a Docker context in the environment, and a user's shell does not. */
+const SETUP = [...AS_USER, "env", "-u", "DOCKER_CONTEXT", `${HOME}/usr/bin/weft`, "setup"];
 const SETUP_MS = 1_800_000;
 
 export class Workstation {
