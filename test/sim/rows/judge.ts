@@ -38,7 +38,7 @@ function noteStart(site: Site, host: SiteHost, program: Program): void {
     site.emptyStarts.set(program, problem);
   }
   const row = { isOfAddedReplica: false };
-  // The new record says nothing about the rows on a disk that is away.
+  // The new record does not cover the rows on a disk that is away.
   if (host.unmounted === undefined) host.lacksRecord = false;
   host.rows.add(row);
   site.writes.add(row, replica, host);

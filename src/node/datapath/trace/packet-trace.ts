@@ -242,7 +242,7 @@ function routeOf(host: TracedHost, packet: Packet): Route | undefined {
   const { rules, routes } = host.state.network;
   const isIPv6 = isOfIPv6(packet.destination);
   for (const { mark, mask, table, from } of rules.values()) {
-    // The jump over the nodes' rules only saves time.
+    // A rule without a table only lets packets skip the nodes' rules, so it chooses no route.
     if (table === NO_TABLE) continue;
     if ((packet.mark & mask) >>> 0 !== mark || !isWithin(packet.source, from)) continue;
     return routes.get(`${table} ${isIPv6 ? "::/0" : "default"}`);

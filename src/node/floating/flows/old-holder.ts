@@ -16,7 +16,7 @@ import { GUARD_TCP, MOVE_S } from "./rules.ts";
 
 /** The address is dropped after this time if the new holder has not asked for the last list. */
 const CLOSE_WAIT_MS = 3_000;
-/** A second node waits for the first one's handover until that is this old. The gossip ends a request after 5 s. */
+/** A second successor waits until the first handover ends or reaches this age. The gossip ends its request after 5 s. */
 const TURN_MS = 4_000;
 /** The release ends after this time if the new holder has not finished. */
 const END_WAIT_MS = 10_000;
