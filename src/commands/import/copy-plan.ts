@@ -72,7 +72,7 @@ export function copyPlan(
   return [
     ...swarm.networks
       .filter((network) => !isInEveryCluster(network) && isUsed(network.Id))
-      .map((network) => networkRow(network, existing)),
+      .map((network) => networkRow(network, swarm, existing)),
     ...swarm.configs.filter(({ ID }) => isUsed(ID)).map((config) => configRow(config, existing)),
     ...swarm.secrets.filter(({ ID }) => isUsed(ID)).map((secret) => secretRow(secret, existing)),
     ...services.map((service) => serviceRow(service, swarm, existing, isHeld)),
@@ -96,7 +96,7 @@ export function isNamed({ Spec }: SwarmService, name: string): boolean {
   return Spec.Name === name || Spec.Labels["com.docker.stack.namespace"] === name;
 }
 
-function networkRow(network: DockerNetwork, existing: Existing): CopyRow {
+function networkRow(network: DockerNetwork, swarm: SwarmSnapshot, existing: Existing): CopyRow {
   const { Name, Driver, Internal, Attachable, EnableIPv6, Labels, IPAM, ConfigFrom } = network.raw;
   // Weft assigns its own numbers to tunnels.
   const options = Object.entries(network.Options).filter(([key]) => !key.includes("vxlanid_list"));
@@ -118,11 +118,20 @@ function networkRow(network: DockerNetwork, existing: Existing): CopyRow {
     validateNetwork(decodeValue(networkCreateRequest, body)),
   );
   const here = existing.network.get(network.Name);
-  const taken = here === undefined ? [] : subnetsOf(here);
-  const isSame = subnets.every((subnet) => taken.includes(subnet));
-  return isSame || here === undefined
+  if (here === undefined) return made;
+  if (isOldNetwork(here, swarm)) return { ...made, action: "refuse", notes: [OLD_NETWORK] };
+  const taken = subnetsOf(here);
+  return subnets.every((subnet) => taken.includes(subnet))
     ? made
     : { ...made, notes: [`is there with another subnet, ${taken.join(", ")}`] };
+}
+
+const OLD_NETWORK =
+  "this host's Engine still has the old Swarm's network. Restart Docker, and repeat the copy";
+
+/** Weft also lists the networks of its host's Engine. A copy has a new ID, so a network with an old ID is no copy. */
+export function isOldNetwork(here: DockerNetwork, { networks }: SwarmSnapshot): boolean {
+  return networks.some(({ Id }) => Id === here.Id);
 }
 
 function subnetsOf(network: DockerNetwork): readonly string[] {

@@ -20,7 +20,7 @@ import {
   hostOrder,
   registriesOf,
 } from "./copy-plan.ts";
-import { copySwarm, readExisting } from "./copy-swarm.ts";
+import { copySwarm, readExistingAfterLeave } from "./copy-swarm.ts";
 import { managerAddress } from "./host-step.ts";
 import { keepAtHome } from "./keep-at-home.ts";
 import { readSecrets } from "./secret-reader.ts";
@@ -62,7 +62,7 @@ export async function copyStep(
     }
     // A plan can be made before there is a cluster.
     const hasCluster = !options["dry-run"] || (await isMember(weft));
-    const existing = hasCluster ? await readExisting(weft) : NOTHING;
+    const existing = hasCluster ? await readExistingAfterLeave(weft, swarm, context) : NOTHING;
     const plan = copyPlan(swarm, existing, { only: options.only, isHeld: !options.run });
     const advertised = options["advertise-addr"];
     const encryption = encryptionStep({

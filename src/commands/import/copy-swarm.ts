@@ -1,5 +1,6 @@
 /** Carries out a copy plan. It leaves all objects that Weft has already, so an interrupted copy can be repeated. */
 
+import { delay } from "../../base/clock.ts";
 import type { Json } from "../../base/data/decode.ts";
 import { messageOf } from "../../base/errors.ts";
 import type { EngineClient } from "../../node/engine/docker/engine-client.ts";
@@ -11,8 +12,13 @@ import {
   type SwarmSecret,
   type SwarmService,
 } from "../../shared/docker/swarm-objects.ts";
-import type { CopyRow, Existing } from "./copy-plan.ts";
-import { readList } from "./swarm-snapshot.ts";
+import { type CopyRow, type Existing, isOldNetwork } from "./copy-plan.ts";
+import type { StepContext } from "./step-context.ts";
+import { readList, type SwarmSnapshot } from "./swarm-snapshot.ts";
+
+const POLL_MS = 500;
+/** An idle Engine needs about 2 s to remove a network. */
+const REMOVAL_MS_MAX = 30_000;
 
 const PATHS = {
   network: "/networks",
@@ -29,6 +35,26 @@ export async function readExisting(weft: EngineClient): Promise<Existing> {
     readList(weft, PATHS.service).then(decodeServices).then(byName),
   ]);
   return { network: new Map(networks.map((one) => [one.Name, one])), config, secret, service };
+}
+
+/**
+ * An Engine removes its Swarm's networks only after `docker swarm leave` has returned. Weft cannot create networks with
+ * their names until then, so this waits. If a network stays, the plan refuses its copy.
+ */
+export async function readExistingAfterLeave(
+  weft: EngineClient,
+  swarm: SwarmSnapshot,
+  { clock, signal, print }: StepContext,
+): Promise<Existing> {
+  const endMs = clock.monotonic() + REMOVAL_MS_MAX;
+  for (let isFirst = true; ; isFirst = false) {
+    const existing = await readExisting(weft);
+    const old = [...existing.network.values()].filter((here) => isOldNetwork(here, swarm));
+    if (old.length === 0 || clock.monotonic() >= endMs) return existing;
+    const names = old.map(({ Name }) => Name).join(", ");
+    if (isFirst) print(`waiting until the Engine has removed the old Swarm's networks: ${names}`);
+    await delay(clock, "old networks", POLL_MS, signal);
+  }
 }
 
 function byName<One extends SwarmSecret | SwarmService>(all: readonly One[]): Map<string, One> {
