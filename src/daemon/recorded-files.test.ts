@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { cpSync, mkdtempSync, rmSync } from "node:fs";
+import { cpSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
@@ -8,6 +8,7 @@ import { pacedClock } from "../base/testing/paced-clock.ts";
 import { openClusterCA } from "../manager/ca/cluster-ca.ts";
 import { openStore } from "../manager/store/open-store.ts";
 import { AgentFiles } from "../node/agent/agent-files.ts";
+import { readCopyFile, writeCopyFile } from "../node/agent/copy-file.ts";
 import { FactTable } from "../node/agent/facts.ts";
 import { GossipKeysFile } from "../node/agent/gossip/keys-file.ts";
 import { SettingsMemo } from "../node/datapath/host/settings-memo.ts";
@@ -117,6 +118,18 @@ test("the store of 0.5.0 gives its volume policy, and the first use of a copy", 
   const [claim] = view.list("node").flatMap(({ volumeClaims = [] }) => volumeClaims);
   assert.deepEqual([claim?.volume, claim?.service], ["data", "db"]);
   assert.match(claim?.firstUse ?? "", /^2027-/);
+});
+
+test("a worker's records of 0.7.0 are read whole, and written so that 0.7.0 reads them", async (t) => {
+  const path = join(copied(t, "c69c986a"), "volumes.json");
+  const stored = () => JSON.parse(readFileSync(path, "utf8"));
+  const recorded = stored();
+  const file = readCopyFile(path);
+  assert.ok(file);
+  assert.deepEqual(file.records, recorded.copies);
+  assert.equal(file.records[0]?.writers[0]?.service, "db");
+  await writeCopyFile(path, file);
+  assert.deepEqual(stored(), { ...recorded, fromImages: [] });
 });
 
 function copied(t: TestContext, commit: string): string {

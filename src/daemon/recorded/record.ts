@@ -1,6 +1,6 @@
 /**
- * Records the files of a manager, for recorded-files.test.ts. Run it when a format changes, with the commit that wrote it:
- * `node src/daemon/recorded/record.ts COMMIT`, as root.
+ * Records the files of a manager and a worker's records of its volumes, for recorded-files.test.ts. Run it when a format
+ * changes, with the commit that wrote it: `node src/daemon/recorded/record.ts COMMIT`, as root.
  */
 import { cp, mkdir, rm } from "node:fs/promises";
 import { basename, join } from "node:path";
@@ -42,6 +42,7 @@ for (const name of STATE) {
   await cp(manager.path(join("/var/lib/weft", name)), join(target, name), { recursive: true });
 }
 for (const path of RUNNING) await cp(manager.path(path), join(target, basename(path)));
+await cp(swarm.host(2).path("/var/lib/weft/volumes.json"), join(target, "volumes.json"));
 await rm(join(target, "keeper/keeper.log"));
 // The archives are too large for the repository.
 await rm(join(target, "agent/images"), { recursive: true, force: true });
