@@ -84,10 +84,24 @@ test("the summary names the source files of failed units", () => {
   assert.match(stdout, /^FAILED in unit: src.base.b.test.ts, src.base.c.test.ts$/m);
 });
 
+test("the summary names the source file and the error of a promise that nobody awaits", () => {
+  const late = 'test("late", () => void Promise.reject(new Error("unawaited")));';
+  const { stdout } = outputOf({ a: PASSES, b: late, c: PASSES }, [join(TEST, "run.ts"), "unit"]);
+  assert.match(stdout, /^FAILED in unit: src.base.b.test.ts\n.*"late".*Error: unawaited/m);
+});
+
+test("the summary names the folder of units whose process ends", () => {
+  const files = { a: PASSES, b: 'test("exits", () => process.exit(3));' };
+  const { stdout } = outputOf(files, [join(TEST, "run.ts"), "unit"]);
+  assert.match(stdout, /^FAILED in unit: a test file in src.base.\n +a test file in src.base.: /m);
+});
+
 test("a missing file is named", () => {
-  const { status, stderr } = outputOf({}, [join(TEST, "run.ts"), "src/lost.test.ts"]);
-  assert.equal(status, 2);
-  assert.match(stderr, /^src.lost.test.ts is no suite, and no such file exists/);
+  for (const name of ["src/lost.test.ts", "constructor"]) {
+    const { status, stderr } = outputOf({}, [join(TEST, "run.ts"), name]);
+    assert.equal(status, 2);
+    assert.ok(stderr.startsWith(`${name} is no suite, and no such file exists in /`), stderr);
+  }
 });
 
 test("the summary has the errors within an error", () => {

@@ -3,9 +3,9 @@
  * runs all of CI's suites but `slow`, and `--except` leaves out the named ones too.
  * Each file runs once, even if another one fails. Skipped tests are listed with their reasons.
  */
-import { existsSync, globSync, mkdirSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { existsSync, globSync, rmSync, statSync } from "node:fs";
 import { availableParallelism } from "node:os";
-import { dirname, join, relative, resolve } from "node:path";
+import { join, relative, resolve } from "node:path";
 import { run } from "node:test";
 import { spec } from "node:test/reporters";
 import { systemClock, within } from "../src/base/clock.ts";
@@ -18,6 +18,7 @@ import {
   messagesOf,
   shortened,
 } from "./support/failure-report.ts";
+import { isModuleFile, moduleFiles, sourceOf } from "./support/module-files.ts";
 import { killRunOf } from "./support/overdue.ts";
 import {
   add,
@@ -100,14 +101,12 @@ const LONGEST_FIRST = [
   ".weft-lab/modules/agent.test.ts",
   "test/sim/cluster/seeds.test.ts",
 ];
-/** The directory for the generated files that import a module's tests. */
-const MODULE_FILES = ".weft-lab/modules";
 /** Ends a test file that left something open. */
 const LEFT_OPEN = resolve("test/support/left-open.ts");
-const RANDOM_VALUES = resolve("test/support/random-values.ts");
-const FILE_SUITES = resolve("test/support/file-suites.ts");
 /** The totals that Node's runner prints after each run. The summary replaces them. */
 const TOTALS = /^ℹ (tests|suites|pass|fail|cancelled|skipped|todo|duration_ms) [\d.]+\n/gm;
+/** The test file in Node's diagnostic for an error after a test's end. */
+const LATE_SOURCE = / at (\S+\.test\.ts):\d+:\d+ generated asynchronous activity/;
 interface Pool {
   readonly name: PoolName;
   readonly files: readonly string[];
@@ -128,10 +127,10 @@ const askedFiles = args.filter(existsSync).map((file) => relative(process.cwd(),
 const asked = args.filter((arg) => !existsSync(arg));
 const names =
   isExcept || args.length === 0 ? DEFAULT_SUITES.filter((suite) => !asked.includes(suite)) : asked;
-const unknown = asked.find((name) => !(name in SUITES));
+const unknown = asked.find((name) => !Object.hasOwn(SUITES, name));
 if (unknown !== undefined) {
   process.stderr.write(
-    `${unknown} is no suite, and no such file exists.\nusage: node test/run.ts [--except] [${Object.keys(SUITES).join("|")}|FILE]…\n`,
+    `${unknown} is no suite, and no such file exists in ${process.cwd()}.\nusage: node test/run.ts [--except] [${Object.keys(SUITES).join("|")}|FILE]…\n`,
   );
   process.exit(2);
 }
@@ -210,32 +209,6 @@ function poolOf(name: PoolName): Pool {
   };
 }
 
-/** Generates one file for each module that imports all of its tests. */
-function moduleFiles(files: readonly string[]): readonly string[] {
-  mkdirSync(MODULE_FILES, { recursive: true });
-  const together = files.toSorted();
-  const byModule = Map.groupBy(together, (file) => moduleOf(file));
-  return [...byModule].map(([room, tests]) => {
-    const file = join(MODULE_FILES, `${room}.test.ts`);
-    const lines = [
-      `import ${JSON.stringify(RANDOM_VALUES)};`,
-      `import { describeFiles } from ${JSON.stringify(FILE_SUITES)};`,
-      `describeFiles(${JSON.stringify(tests)});`,
-    ];
-    writeFileSync(file, lines.join("\n"));
-    return file;
-  });
-}
-
-/** A module is a folder in one of the groups of src/, or else a folder of src/ or of the repository. */
-function moduleOf(file: string): string {
-  return (
-    /^(?:src\/(?:(?:shared|manager|node|commands)\/|daemon\/(?=api\/))?)?([^/]+)\//.exec(
-      file,
-    )?.[1] ?? ""
-  );
-}
-
 function lanes(count: number, run: () => Promise<void>): readonly Promise<void>[] {
   return Array.from({ length: count }, run);
 }
@@ -276,12 +249,15 @@ async function runFile(pool: Pool, file: string): Promise<void> {
     env: { ...process.env, ...ENVIRONMENTS[pool.name], WEFT_LAB_LOGS: resolve(logs) },
   });
   const failedTests: string[] = [];
-  /** A generated file has one suite for each source file, which has that file's name. */
-  const isGenerated = dirname(file) === MODULE_FILES;
-  let source = file;
+  let source = sourceOf(file);
   const failedSources = new Set<string>();
   events.on("test:start", ({ name, nesting }) => {
-    if (isGenerated && nesting === 0) source = name;
+    if (isModuleFile(file) && nesting === 0) source = sourceOf(name);
+  });
+  // Node fails the whole file for an error after a test's end, and only a diagnostic has the cause.
+  let late: { readonly message: string; readonly source: string | undefined } | undefined;
+  events.on("test:diagnostic", ({ message }) => {
+    if (message.startsWith("Error: ")) late ??= { message, source: LATE_SOURCE.exec(message)?.[1] };
   });
   // Later failures in a file often follow from the first one.
   let report: FailureReport | undefined;
@@ -297,8 +273,11 @@ async function runFile(pool: Pool, file: string): Promise<void> {
     // A failed hook cancels all tests of its suite, and only the hook has the cause.
     if (type === "cancelledByParent" && failedTests.length > 0) return;
     // Node's message for a process that has crashed is only "test failed".
-    const crash = "exitCode" in error ? lastLines(stderr) : "";
-    failedTests.push(`${name}: ${shortened(`${messagesOf(error.cause ?? error)} ${crash}`)}`);
+    const hasCrashed = "exitCode" in error;
+    const crash = hasCrashed ? (late?.message ?? lastLines(stderr)) : "";
+    if (hasCrashed) source = late?.source ?? source;
+    const title = name === file ? source : name;
+    failedTests.push(`${title}: ${shortened(`${messagesOf(error.cause ?? error)} ${crash}`)}`);
     failedSources.add(source);
     // The run may be cut off before the file's output is printed.
     if (failedTests.length === 1) print(`✖ ${source}: ${failedTests[0]}\n`);
@@ -335,7 +314,7 @@ async function runFile(pool: Pool, file: string): Promise<void> {
   const counts = byFile.get(file) ?? NOTHING;
   byFile.set(file, { ...counts, failed: counts.failed + forbiddenSkips.length });
   failedTests.push(...forbiddenSkips, ...(report?.short ?? []));
-  const named = failedSources.size === 0 ? file : [...failedSources].join(", ");
+  const named = failedSources.size === 0 ? sourceOf(file) : [...failedSources].join(", ");
   if (hasFailed(byFile.get(file) ?? NOTHING)) suiteOf.get(file)?.failures.set(named, failedTests);
 }
 
