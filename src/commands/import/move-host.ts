@@ -1,12 +1,8 @@
 /** Moves this host from its Docker Swarm to a Weft cluster. */
 
-import { existsSync } from "node:fs";
-import { join } from "node:path";
 import { type Clock, delay } from "../../base/clock.ts";
 import { type Json, recordOf } from "../../base/data/decode.ts";
-import { syncWritten, toolFailure } from "../../base/disk/files.ts";
-import { ConflictError, messageOf, SystemError, UnavailableError } from "../../base/errors.ts";
-import { runProgram } from "../../base/process/program.ts";
+import { ConflictError, messageOf, UnavailableError } from "../../base/errors.ts";
 import { commandLine } from "../../base/text/shell-command.ts";
 import type { EngineClient } from "../../node/engine/docker/engine-client.ts";
 import { decodeContainerRows, decodeNetworks } from "../../shared/docker/engine-objects.ts";
@@ -17,10 +13,10 @@ import {
   decodeSwarm,
 } from "../../shared/docker/swarm-objects.ts";
 import { COPIED_LABEL } from "./copied-mark.ts";
+import { archiveState } from "./state-archive.ts";
 import { readInfo, readList, readNodes } from "./swarm-snapshot.ts";
 
 const POLL_MS = 1_000;
-const BACKUP_MS_MAX = 10 * 60_000;
 const DRAIN_MS_MAX = 30 * 60_000;
 const DEMOTION_MS_MAX = 60_000;
 
@@ -65,7 +61,7 @@ export async function moveHost(init: MoveHostInit): Promise<void> {
   const earlier = isManager ? await changeSelf(engine, self, { Availability: "drain" }) : undefined;
   try {
     await drained(isManager, init);
-    await keepState(engine, backupFile);
+    await archiveState((await readInfo(engine)).DockerRootDir ?? "/var/lib/docker", init);
     init.signal.throwIfAborted();
     if (isManager && !isLast) await demoted(self, init);
     await engine.call("POST", "/swarm/leave", { query: { force: isLast } });
@@ -219,23 +215,5 @@ async function drained(
       );
     }
     await delay(clock, "drain", POLL_MS, signal);
-  }
-}
-
-/** Archives the old Swarm's state. Only root can read the archive, because it has the Swarm's secrets and their key. */
-async function keepState(engine: EngineClient, backupFile: string): Promise<void> {
-  const root = (await readInfo(engine)).DockerRootDir ?? "/var/lib/docker";
-  if (!existsSync(join(root, "swarm"))) return;
-  const previous = process.umask(0o077);
-  try {
-    const args = ["-C", root, "-cf", backupFile, "swarm"];
-    const environment = { ...process.env, LC_ALL: "C" };
-    const run = { environment, deadlineMs: BACKUP_MS_MAX };
-    const { status, stderr } = await runProgram("tar", args, run);
-    if (status === 0) return syncWritten(backupFile);
-    const reason = messageOf(toolFailure(backupFile, stderr));
-    throw new SystemError(`the old Swarm's state cannot be kept, so this host stays: ${reason}`);
-  } finally {
-    process.umask(previous);
   }
 }
