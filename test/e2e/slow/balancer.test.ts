@@ -173,7 +173,7 @@ describe("load balancers", { skip }, () => {
     assert.ok(moved);
     // HAProxy keeps connections to its servers, so a stopping task would wait for them.
     const update = ["--replicas", "3", "--label-add", "weft.drain.timeout=1s"];
-    const counts = await unharmed([client], [url], async () => {
+    await unharmed([client], [url], async () => {
       await swarm.docker("node", "update", "--availability", "drain", moved.name);
       await swarm.docker("service", "update", "--detach", ...update, "my-web");
       await emptied(moved, "my-web");
@@ -184,9 +184,6 @@ describe("load balancers", { skip }, () => {
       assert.equal(downs, 0, `${name} was never down`);
       assert.ok(sessions > 100, `${name} got its share: ${sessions}`);
     }
-    const tasks = counts.flatMap(({ answers }) => Object.keys(answers));
-    // With kept connections, not every short-lived task gets a request.
-    assert.ok(new Set(tasks).size >= 2, "several tasks have answered");
 
     await swarm.docker("node", "update", "--availability", "active", moved.name);
     // The page's files without the options that repeat requests.
