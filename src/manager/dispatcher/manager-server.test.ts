@@ -122,7 +122,7 @@ test("a caller without certificate gets no session", async () => {
   );
 });
 
-test("a node before 0.7.0 gets no session, and stays a member", async () => {
+test("a node before 0.8.0 gets no session, and stays a member", async () => {
   await using cluster = await LoopbackCluster.start();
   const credentials = memberCredentials((await cluster.join("n1")).material);
   assert.match(
@@ -131,11 +131,11 @@ test("a node before 0.7.0 gets no session, and stays a member", async () => {
   );
   assert.match(
     await tryStream(cluster.addr, credentials, "", "0.1.0"),
-    /runs Weft 0\.2\.0.*upgrade the node.*through 0\.7\.0/,
+    /runs Weft 0\.2\.0.*upgrade the node.*through 0\.8\.0/,
   );
   assert.match(await tryStream(cluster.addr, credentials, "", "0.3.0"), /runs Weft 0\.3\.0/);
   assert.match(await tryStream(cluster.addr, credentials, "", "0.4.0"), /runs Weft 0\.4\.0/);
-  assert.match(await tryStream(cluster.addr, credentials, "", "0.6.0"), /runs Weft 0\.6\.0/);
+  assert.match(await tryStream(cluster.addr, credentials, "", "0.7.0"), /runs Weft 0\.7\.0/);
   assert.equal(await tryStream(cluster.addr, credentials), "welcome");
 });
 

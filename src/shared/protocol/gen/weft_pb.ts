@@ -318,7 +318,7 @@ export type Hello = Message<"weft.v1.Hello"> & {
   dataPathAddr: string;
 
   /**
-   * Weft's version on the node; releases before 0.7.0 are refused.
+   * Weft's version on the node; releases before 0.8.0 are refused.
    *
    * @generated from field: string version = 4;
    */
@@ -1583,7 +1583,7 @@ export type Welcome = Message<"weft.v1.Welcome"> & {
   heartbeat?: HeartbeatAnswer | undefined;
 
   /**
-   * Weft's version on the manager; releases before 0.7.0 are refused.
+   * Weft's version on the manager; releases before 0.8.0 are refused.
    *
    * @generated from field: string version = 5;
    */
