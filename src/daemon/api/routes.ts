@@ -76,6 +76,7 @@ import {
   postRebalance,
   postRebalanceStop,
 } from "./weft/services/rebalance.ts";
+import { listReleases } from "./weft/stacks/release-list.ts";
 import { getStackAddresses } from "./weft/stacks/stack-addresses.ts";
 import { postStackPlan } from "./weft/stacks/stack-plan.ts";
 import { tracePacket } from "./weft/trace/trace.ts";
@@ -239,6 +240,7 @@ export const API_ROUTES: readonly ApiRoute[] = [
     postStackPlan,
     "tries the writes of a deploy without storing them, and lists their changes and refusals",
   ),
+  weft("GET", "/weft/stacks/:name/releases", listReleases, "lists the kept releases of a stack"),
   weft(
     "GET",
     "/weft/stacks/:name/addresses",

@@ -24,7 +24,8 @@ import {
   tlsUsersOf,
 } from "../../../manager/store/queries/route-certificates.ts";
 import { servicesProtectedBy } from "../../../manager/store/queries/route-users.ts";
-import { dnsZonesIn, isAcmeRecord } from "../../../manager/store/records/acme-records.ts";
+import { dnsZonesIn } from "../../../manager/store/records/acme-records.ts";
+import { isHiddenRecord } from "../../../manager/store/records/hidden-secrets.ts";
 import type { Snapshot, Transaction } from "../../../manager/store/store.ts";
 import { isValidFor } from "../../../shared/certificates/server-certificate.ts";
 import { base64Length } from "../../../shared/cluster/objects/base64.ts";
@@ -263,7 +264,7 @@ export function checkReferences(snapshot: Snapshot, container: ContainerSpec): v
     const missing = referencesOf(container, kind)
       .filter(({ id, name }) => {
         const payload = snapshot.get(kind, id);
-        return payload === undefined || isAcmeRecord(payload) || payloadName(payload) !== name;
+        return payload === undefined || isHiddenRecord(payload) || payloadName(payload) !== name;
       })
       .map(({ name }) => name);
     if (missing.length === 0) continue;

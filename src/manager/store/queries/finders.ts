@@ -15,7 +15,7 @@ import type {
 import { stackOf } from "../../../shared/cluster/services/start-order.ts";
 import { taskName } from "../../../shared/cluster/tasks/task-names.ts";
 import { hasVolume } from "../../../shared/cluster/volumes/local-volumes.ts";
-import { isAcmeRecord } from "../records/acme-records.ts";
+import { isHiddenRecord } from "../records/hidden-secrets.ts";
 import type { Kind, ObjectsByKind, Snapshot } from "../store.ts";
 import { isListed } from "./payload-versions.ts";
 
@@ -57,7 +57,7 @@ export function findPayload<K extends PayloadKind>(
   reference: string,
 ): ObjectsByKind[K] {
   const found = snapshot.get(kind, reference);
-  if (found !== undefined && !isAcmeRecord(found)) return found;
+  if (found !== undefined && !isHiddenRecord(found)) return found;
   const current = snapshot.list(kind).filter((payload) => isListed(payload));
   return findAmong<ObjectsByKind[K]>(kind, current, reference, ({ spec }) => [spec.name], snapshot);
 }

@@ -10,7 +10,7 @@ import type {
   Service,
 } from "../../../shared/cluster/objects.ts";
 import { canaryWaitOf } from "../../../shared/cluster/services/canary.ts";
-import { isAcmeRecord } from "../records/acme-records.ts";
+import { isHiddenRecord } from "../records/hidden-secrets.ts";
 import type { Snapshot } from "../store.ts";
 
 export const PAYLOAD_KINDS: readonly PayloadKind[] = ["secret", "config"];
@@ -21,7 +21,7 @@ export function isCurrent(payload: Payload): boolean {
 
 /** Whether users find it in lists and by its name. */
 export function isListed(payload: Payload): boolean {
-  return isCurrent(payload) && !isAcmeRecord(payload);
+  return isCurrent(payload) && !isHiddenRecord(payload);
 }
 
 /** The name that users and services know, also for an old version. */

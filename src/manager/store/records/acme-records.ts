@@ -1,19 +1,15 @@
-/**
- * The ACME account, and the state of each name's certificate. Each record is a secret that the API hides, with a name that
- * no user's secret can have. So they are encrypted, moved and backed up like secrets (decision 29).
- */
+/** The ACME account, and the state of each name's certificate. Each record is a hidden secret. */
 
 import { onceForEach } from "../../../base/data/memo.ts";
-import { derivedID, type SecretID } from "../../../base/ids.ts";
-import type { Payload, Secret } from "../../../shared/cluster/objects.ts";
+import type { Secret } from "../../../shared/cluster/objects.ts";
 import type { HostCertificate } from "../../../shared/protocol/host-certificates.ts";
 import type { Snapshot, Transaction } from "../store.ts";
+import { contentOf, HIDDEN_PREFIX, putRecord, recordID } from "./hidden-secrets.ts";
 
-const PREFIX = "~acme~";
-const ACCOUNT = `${PREFIX}account`;
-const ZONES = `${PREFIX}zones`;
-const KEPT_PREFIX = `${PREFIX}kept~`;
-const HOST_PREFIX = `${PREFIX}host~`;
+const ACCOUNT = `${HIDDEN_PREFIX}account`;
+const ZONES = `${HIDDEN_PREFIX}zones`;
+const KEPT_PREFIX = `${HIDDEN_PREFIX}kept~`;
+const HOST_PREFIX = `${HIDDEN_PREFIX}host~`;
 
 /** Writer: api. It exists while ACME is enabled. */
 export interface AcmeAccount {
@@ -122,12 +118,8 @@ export interface Failure {
   readonly pausesAllUntilMs?: number;
 }
 
-export function isAcmeRecord({ spec }: Pick<Payload, "spec">): boolean {
-  return spec.name.startsWith(PREFIX);
-}
-
 export function acmeAccountIn(snapshot: Snapshot): AcmeAccount | undefined {
-  const secret = snapshot.get("secret", idOf(ACCOUNT));
+  const secret = snapshot.get("secret", recordID(ACCOUNT));
   return secret === undefined ? undefined : (contentOf(secret) as AcmeAccount);
 }
 
@@ -137,7 +129,7 @@ export function hostRecordsIn(snapshot: Snapshot): ReadonlyMap<string, HostRecor
 }
 
 export function dnsZonesIn(snapshot: Snapshot): readonly DNSZone[] {
-  const secret = snapshot.get("secret", idOf(ZONES));
+  const secret = snapshot.get("secret", recordID(ZONES));
   return secret === undefined ? [] : (contentOf(secret) as DNSZone[]);
 }
 
@@ -147,28 +139,28 @@ export function keptCertificatesIn(snapshot: Snapshot): ReadonlyMap<string, Kept
 }
 
 export function putDNSZones(tx: Transaction, zones: readonly DNSZone[]): void {
-  put(tx, ZONES, zones);
+  putRecord(tx, ZONES, zones);
 }
 
 /** Stores these copies of certificates, and deletes all others. */
 export function putKeptCertificates(tx: Transaction, kept: readonly KeptCertificate[]): void {
   const ids = new Set(kept.map(({ id }) => id));
   for (const { id } of keptCertificatesIn(tx).values()) {
-    if (!ids.has(id)) tx.delete("secret", idOf(KEPT_PREFIX + id));
+    if (!ids.has(id)) tx.delete("secret", recordID(KEPT_PREFIX + id));
   }
-  for (const certificate of kept) put(tx, KEPT_PREFIX + certificate.id, certificate);
+  for (const certificate of kept) putRecord(tx, KEPT_PREFIX + certificate.id, certificate);
 }
 
 export function putAcmeAccount(tx: Transaction, account: AcmeAccount): void {
-  put(tx, ACCOUNT, account);
+  putRecord(tx, ACCOUNT, account);
 }
 
 export function deleteAcmeAccount(tx: Transaction): void {
-  tx.delete("secret", idOf(ACCOUNT));
+  tx.delete("secret", recordID(ACCOUNT));
 }
 
 export function putHostRecord(tx: Transaction, record: HostRecord): void {
-  put(tx, HOST_PREFIX + record.host, record);
+  putRecord(tx, HOST_PREFIX + record.host, record);
 }
 
 export function changeHostRecord(
@@ -176,27 +168,13 @@ export function changeHostRecord(
   host: string,
   change: (record: HostRecord) => HostRecord,
 ): void {
-  const secret = tx.get("secret", idOf(HOST_PREFIX + host));
+  const secret = tx.get("secret", recordID(HOST_PREFIX + host));
   putHostRecord(tx, change(secret === undefined ? { host } : (contentOf(secret) as HostRecord)));
 }
 
 export function deleteHostRecord(tx: Transaction, host: string): void {
-  tx.delete("secret", idOf(HOST_PREFIX + host));
+  tx.delete("secret", recordID(HOST_PREFIX + host));
 }
-
-function idOf(name: string): SecretID {
-  return derivedID<SecretID>(Buffer.from(name));
-}
-
-function put(tx: Transaction, name: string, content: object): void {
-  const data = Buffer.from(JSON.stringify(content)).toString("base64");
-  tx.put("secret", { id: idOf(name), spec: { name, labels: {}, data } });
-}
-
-/** A record's content. It needs no check, because only `put` writes this data. */
-const contentOf = onceForEach(
-  ({ spec }: Secret) => JSON.parse(Buffer.from(spec.data, "base64").toString()) as object,
-);
 
 const recordsAmong = onceForEach((secrets: readonly Secret[]) => {
   const records = secrets

@@ -33,3 +33,31 @@ export interface StackAddress {
   /** For a port: where else it answers, as "every node". */
   readonly Scope?: string;
 }
+
+/** An item of `/weft/stacks/NAME/releases`, which lists the newest first. It has no value of a spec. */
+export interface ReleaseAnswer {
+  readonly Number: number;
+  readonly CreatedAt: string;
+  readonly User: string;
+  readonly Files: readonly string[];
+  readonly Commit?: string;
+  /** The release that `weft rollback` has committed again. */
+  readonly Repeats?: number;
+  readonly Result: "under way" | "good" | "failed" | "replaced";
+  readonly EndedAt?: string;
+  /** Why it has failed, or what has replaced it, as a sentence without a full stop. */
+  readonly Reason?: string;
+  /** The stack's services have its versions, apart from databases and jobs. At most one release has this. */
+  readonly Runs?: true;
+  /** Present if it has failed. */
+  readonly Failure?: FailureAnswer;
+}
+
+export interface FailureAnswer {
+  readonly Service: string;
+  readonly TaskID?: string;
+  readonly Error?: string;
+  readonly IsUndone: boolean;
+  /** The services that the undo has left as they are. */
+  readonly Stayed: readonly { readonly Service: string; readonly As: "database" | "job" | "new" }[];
+}

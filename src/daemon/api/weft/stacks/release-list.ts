@@ -1,0 +1,54 @@
+/** `/weft/stacks/NAME/releases`: the kept releases of a stack. */
+import { defined, present } from "../../../../base/data/defined.ts";
+import { runningRelease } from "../../../../manager/releases/running-release.ts";
+import { type Release, releasesOf } from "../../../../manager/store/records/releases.ts";
+import type { Snapshot } from "../../../../manager/store/store.ts";
+import { type Answer, type ApiCall, param } from "../../request/call.ts";
+import { requireManager } from "../../request/manager.ts";
+import type { ReleaseAnswer } from "./stack-answers.ts";
+
+export function listReleases(call: ApiCall): Answer {
+  const snapshot = requireManager(call.context).store.view();
+  return { status: 200, body: releaseAnswers(snapshot, param(call, "name")) };
+}
+
+/** The newest comes first. */
+export function releaseAnswers(snapshot: Snapshot, stack: string): readonly ReleaseAnswer[] {
+  const releases = releasesOf(snapshot, stack);
+  const running = runningRelease(snapshot, stack);
+  return releases.toReversed().map((release) => ({
+    Number: release.number,
+    CreatedAt: release.createdAt,
+    User: release.user,
+    Files: release.files,
+    ...defined({ Commit: release.commit, Repeats: release.repeats }),
+    Result: release.state.kind,
+    ...endOf(release, releases),
+    ...present({ Runs: release === running }),
+  }));
+}
+
+function endOf({ state }: Release, releases: readonly Release[]): Partial<ReleaseAnswer> {
+  switch (state.kind) {
+    case "under way":
+      return {};
+    case "good":
+      return { EndedAt: state.at };
+    case "failed": {
+      const { service, reason, task } = state.failure;
+      const Failure = {
+        Service: service,
+        ...defined({ TaskID: task?.id, Error: task?.error }),
+        IsUndone: state.isUndone,
+        Stayed: state.stayed.map((stay) => ({ Service: stay.service, As: stay.as })),
+      };
+      return { EndedAt: state.at, Reason: `${service}: ${reason}`, Failure };
+    }
+    case "replaced": {
+      const { at: EndedAt, by } = state;
+      if ("service" in by) return { EndedAt, Reason: `another command has changed ${by.service}` };
+      const user = releases.find(({ number }) => number === by.release)?.user;
+      return { EndedAt, Reason: `${user ?? "somebody"} has deployed release ${by.release}` };
+    }
+  }
+}
