@@ -17,7 +17,7 @@ import { hasEnded, isPrepared } from "../../shared/cluster/tasks/task-lifecycle.
 import { mayChangeTwins } from "../../shared/cluster/volumes/twin-tasks.ts";
 import { begunMove } from "../store/queries/rebalancing.ts";
 import type { Change, Snapshot } from "../store/store.ts";
-import { possibleTwinsOf } from "./placement/twins.ts";
+import { servicesWriting } from "./placement/databases.ts";
 import { isStoppingWriter, mayAwaitWriter } from "./placement/volume-guard.ts";
 import { isRefused } from "./updates/missing-room.ts";
 
@@ -32,7 +32,7 @@ export function servicesConcernedBy(change: Change, snapshot: Snapshot): readonl
         : [
             change.object.serviceID,
             ...releasedBy(change, snapshot),
-            ...waitingTwinsOf(change.object, snapshot),
+            ...otherWritersOf(change.object, snapshot),
           ];
     case "node": {
       // From here on a refused task counts as hopeless, whichever service it belongs to.
@@ -69,10 +69,14 @@ function releasedBy(change: Change & { kind: "task" }, snapshot: Snapshot): read
   return awaitingWriters(snapshot.list("task"));
 }
 
-function waitingTwinsOf({ spec }: Task, snapshot: Snapshot): readonly string[] {
-  return possibleTwinsOf(snapshot, spec)
-    .map(({ id }) => id)
-    .filter((id) => snapshot.tasksOfService(id).some(mayAwaitWriter));
+/** The task may be their twin, or decide whether they are databases. */
+function otherWritersOf({ spec }: Task, snapshot: Snapshot): readonly string[] {
+  return servicesWriting(snapshot, spec)
+    .filter(
+      ({ id, declaredMounts }) =>
+        declaredMounts || snapshot.tasksOfService(id).some(mayAwaitWriter),
+    )
+    .map(({ id }) => id);
 }
 
 const awaitingWriters = onceForEach((tasks: readonly Task[]) => [

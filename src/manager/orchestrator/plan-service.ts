@@ -14,6 +14,7 @@ import { Deadlines, Delays, type Moment } from "./delays.ts";
 import { jobStep } from "./jobs/jobs.ts";
 import { successStep } from "./jobs/run-success.ts";
 import { scheduleStep } from "./jobs/scheduled-runs.ts";
+import { databaseStep } from "./placement/databases.ts";
 import { failoverStep } from "./placement/failover-step.ts";
 import { globalRules, slotsOnNodes } from "./placement/global.ts";
 import { withVolumes } from "./placement/lost-volumes.ts";
@@ -64,8 +65,9 @@ export function planService(snapshot: Snapshot, init: PlanServiceInit): ServiceP
 /** The same with a pause after each stage, so that a caller can do other work meanwhile. */
 export function* planSteps(snapshot: Snapshot, init: PlanServiceInit): InParts<ServicePlan> {
   const before = snapshot.tasksOfService(init.serviceID);
-  const service = snapshot.get("service", init.serviceID);
-  if (service === undefined || isHeldWithoutTasks(service.spec)) return { tasks: removed(before) };
+  const stored = snapshot.get("service", init.serviceID);
+  if (stored === undefined || isHeldWithoutTasks(stored.spec)) return { tasks: removed(before) };
+  const service = databaseStep(snapshot, stored);
   const deadlines = new Deadlines(init.moment, init.delays);
   const context: ServiceContext = {
     snapshot,
@@ -88,7 +90,7 @@ export function* planSteps(snapshot: Snapshot, init: PlanServiceInit): InParts<S
   return {
     tasks: guardStep(context, snapshot, changed),
     ...defined({
-      service: planned === service ? undefined : planned,
+      service: planned === stored ? undefined : planned,
       nextMs: deadlines.nextMs,
     }),
   };

@@ -3,6 +3,7 @@
 import { defined } from "../../../base/data/defined.ts";
 import { ConflictError, InvalidParameterError } from "../../../base/errors.ts";
 import { command } from "../../../base/text/shell-command.ts";
+import { isDatabase } from "../../../manager/orchestrator/placement/databases.ts";
 import { isCanary } from "../../../manager/orchestrator/slots/slots.ts";
 import type { Snapshot, Transaction } from "../../../manager/store/store.ts";
 import { canaryObstacleOf } from "../../../shared/cluster/labels/label-rules.ts";
@@ -27,6 +28,7 @@ export function withCanary(snapshot: Snapshot, before: Service, service: Service
   if (LABELS.canary.of(spec.labels) === undefined || canaryObstacleOf(spec) !== undefined)
     return service;
   if (isSameTemplate(stableSpec.taskTemplate, spec.taskTemplate)) return service;
+  if (isDatabase(snapshot, service)) return service;
   if (wait === undefined && (isRepeated || !replacesTasks(snapshot, service))) return service;
   checkSamePorts(stableSpec, spec);
   // A repeated deploy changes nothing. It gives a failed canary another attempt.

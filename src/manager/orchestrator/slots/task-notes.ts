@@ -4,6 +4,7 @@ import { withServiceLabels } from "../../../shared/cluster/labels/label-copies.t
 import { presenceIn } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
 import { isWanted, phaseOf } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { noteDatabase } from "../placement/databases.ts";
 import type { ServiceContext } from "../service-context.ts";
 import { noteAwaitedPorts } from "../updates/awaited-ports.ts";
 import { isMonitored } from "../updates/proof.ts";
@@ -16,7 +17,7 @@ export function withNotes(context: ServiceContext, tasks: readonly Task[]): read
   const noted = changedTasks(tasks, (task) =>
     noteRunning(context, noteAway(context, noteLabels(context, task))),
   );
-  return noteAwaitedPorts(context, noted);
+  return noteAwaitedPorts(context, noteDatabase(context, noted));
 }
 
 /** Copies the service's labels for Weft. They apply at once and replace no task. */

@@ -305,6 +305,10 @@ export interface Service extends ObjectMeta {
   readonly endpoint?: Endpoint;
   /** The twins that have run beside it on a local volume, and need not wait for it. Written by the orchestrator. */
   readonly sharesVolumeWith?: readonly ServiceID[];
+  /** The targets of its mounts that its image declares as `VOLUME`, as nodes have last reported. Written by the orchestrator. */
+  readonly declaredMounts?: readonly string[];
+  /** The answer of `isDatabase` in the last plan. Written by the orchestrator. */
+  readonly isDatabase?: true;
   /** Why the orchestrator cannot plan the service. Absent while it can. */
   readonly problem?: string;
   /** By the ID of a pinned image of `spec` or `previousSpec`. Written by the dispatcher. */

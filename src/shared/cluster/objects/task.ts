@@ -109,6 +109,8 @@ export interface Orchestration {
   readonly isAtHome?: true;
   /** The task's node has found all of its writable mounts on shared file systems, so the slot has no data there. */
   readonly isOnSharedStorage?: true;
+  /** The task's service is a database, and has its files on the task's node or on shared storage. */
+  readonly database?: "local" | "shared";
   /** The wait for the task's absent node is over. Another task may take the slot. */
   readonly isGivenUp?: true;
   /** Why the task was given up, such as "node2 did not answer for 15 s". Users see it once the task is replaced. */

@@ -9,9 +9,9 @@ export function configOf({ spec, updateStatus }: Service): UpdateConfig {
   return (isRollback ? spec.rollbackConfig : spec.updateConfig) ?? DEFAULT_CONFIG;
 }
 
-/** Whether a task starts only after its predecessor has stopped. */
+/** Whether a task starts only after its predecessor has stopped. A database's task always does. */
 export function isStopFirst(service: Service): boolean {
-  return configOf(service).order !== "start-first";
+  return service.isDatabase === true || configOf(service).order !== "start-first";
 }
 
 /** The number of slots that the present update or rollback changes at a time. */

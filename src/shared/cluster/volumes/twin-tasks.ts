@@ -54,8 +54,16 @@ export function commonMountsOf(task: Task, other: Task): readonly Mount[] {
 }
 
 /** Whether the task's node has found the mount's path among its image's `VOLUME`s. */
-export function isDeclared({ status }: Task, { target }: Mount): boolean {
-  return status.findings?.declaredMounts?.targets.includes(posix.resolve("/", target)) === true;
+export function isDeclared({ status }: Task, mount: Mount): boolean {
+  return status.findings?.declaredMounts?.targets.includes(targetOf(mount)) === true;
+}
+
+export function targetOf({ target }: Mount): string {
+  return posix.resolve("/", target);
+}
+
+export function canonicalSource({ type, source = "" }: Mount): string {
+  return type === "bind" ? canonicalHostPath(source) : source;
 }
 
 /** A damaged object may lack its spec or its container. */
@@ -71,9 +79,14 @@ const usesIn = onceForEach(({ containerSpec }: TaskSpec): readonly Use[] => {
     .map((mount) => ({ key: JSON.stringify([program, placeOf(mount)]), mount }));
 });
 
-function placeOf({ type, source = "", target, volumeOptions, readOnly = false }: Mount): string {
-  const from = type === "bind" ? canonicalHostPath(source) : source;
-  return JSON.stringify([from, volumeOptions?.subpath, posix.resolve("/", target), readOnly]);
+function placeOf(mount: Mount): string {
+  const { volumeOptions, readOnly = false } = mount;
+  return JSON.stringify([
+    canonicalSource(mount),
+    volumeOptions?.subpath,
+    targetOf(mount),
+    readOnly,
+  ]);
 }
 
 function variablesOf({ spec }: Task): readonly string[] {
