@@ -16,6 +16,7 @@ import { NameStore } from "../node/keeper/dns/name-store.ts";
 import { StateFile } from "../node/keeper/state-file.ts";
 import { certificatesDirectory } from "../shared/certificates/join.ts";
 import { NodeCertificates } from "../shared/certificates/node-certificates.ts";
+import { encodeRecord } from "../shared/cluster/volumes/record-format.ts";
 import { SavedStateFile } from "./life/saved-state.ts";
 
 /** One directory for each commit that wrote other formats (docs/internals/hacking.md). */
@@ -126,7 +127,7 @@ test("a worker's records of 0.7.0 are read whole, and written so that 0.7.0 read
   const recorded = stored();
   const file = readCopyFile(path);
   assert.ok(file);
-  assert.deepEqual(file.records, recorded.copies);
+  assert.deepEqual(file.records.map(encodeRecord), recorded.copies);
   assert.equal(file.records[0]?.writers[0]?.service, "db");
   await writeCopyFile(path, file);
   assert.deepEqual(stored(), { ...recorded, fromImages: [] });

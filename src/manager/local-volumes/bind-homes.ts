@@ -8,7 +8,12 @@ import {
   type StoredRecord,
   type Task,
 } from "../../shared/cluster/objects.ts";
-import { emptyText, isBoundPath, writerOf } from "../../shared/cluster/volumes/copy-records.ts";
+import {
+  contentOf,
+  emptyText,
+  isBoundPath,
+  writerOf,
+} from "../../shared/cluster/volumes/copy-records.ts";
 import {
   directoriesOn,
   followsVolumes,
@@ -34,7 +39,7 @@ export function bindHomesOf(snapshot: Snapshot, task: Task): readonly BindUse[] 
     return [];
   // A directory that was empty from the start replaces no other one.
   const counted = uses.filter(
-    ({ record, writer }) => record.content === "files" || writer.emptyTurn === undefined,
+    ({ record, writer }) => contentOf(record) === "files" || writer.emptyTurn === undefined,
   );
   return [...Map.groupBy(counted, ({ record }) => record.volume).values()]
     .flatMap((ofPath) => ofPath.slice(-1))
@@ -78,8 +83,8 @@ export function leftBindsOf(snapshot: Snapshot, task: Task): readonly BindUse[] 
 }
 
 function hasKeptFiles({ record, writer }: BindUse): boolean {
-  const { content, isMissing, isShared, forgottenTasks } = record;
-  if (content !== "files" || isMissing === true || isShared === true) return false;
+  const { state, forgottenTasks } = record;
+  if (state.kind !== "files") return false;
   return isWorthKeeping(record) && forgottenTasks?.includes(writer.taskID) !== true;
 }
 

@@ -4,7 +4,7 @@ import { defined, present } from "../../base/data/defined.ts";
 import { onceForEach } from "../../base/data/memo.ts";
 import type { CopyWriter, Labels, Node, StoredRecord, Task } from "../../shared/cluster/objects.ts";
 import { sameValue } from "../../shared/cluster/same-value.ts";
-import { isBoundPath } from "../../shared/cluster/volumes/copy-records.ts";
+import { contentOf, isBoundPath } from "../../shared/cluster/volumes/copy-records.ts";
 import {
   bindsAgainOn,
   directoriesOn,
@@ -101,7 +101,9 @@ function isAwaited(
   const claims = claimsOn(node).get(name) ?? [];
   return (
     claims.some((claim) => claim.wasListed && stays(claim)) ||
-    records.some((it) => it.volume === name && !it.isShared && it.writers.some(isAwaitedBy))
+    records.some(
+      (it) => it.volume === name && contentOf(it) !== "shared" && it.writers.some(isAwaitedBy),
+    )
   );
 }
 
@@ -110,7 +112,7 @@ function isOfShare(snapshot: Snapshot, task: Task, node: Node, name: string): bo
   if (!followsVolumes(task.serviceAnnotations.labels)) return false;
   const ofName = (each: Node) => recordsOn(each).filter(({ volume }) => volume === name);
   const isOfService = (record: StoredRecord) =>
-    record.isShared === true &&
+    contentOf(record) === "shared" &&
     isWorthKeeping(record) &&
     record.writers.some(({ service }) => service === task.serviceAnnotations.name);
   if (ofName(node).length > 0 || task.slot === undefined) return ofName(node).some(isOfService);
@@ -119,7 +121,7 @@ function isOfShare(snapshot: Snapshot, task: Task, node: Node, name: string): bo
 
 const sharesAmong = onceForEach((nodes: readonly Node[]) =>
   Map.groupBy(
-    nodes.flatMap(recordsOn).filter(({ isShared }) => isShared),
+    nodes.flatMap(recordsOn).filter((record) => contentOf(record) === "shared"),
     ({ volume }) => volume,
   ),
 );

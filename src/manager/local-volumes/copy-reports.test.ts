@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { NODE_FEATURES } from "../../shared/cluster/nodes/node-features.ts";
-import type { CopyRecord, NodeDescription } from "../../shared/cluster/objects.ts";
+import type { EncodedRecord, NodeDescription } from "../../shared/cluster/objects.ts";
 import { makeNode } from "../../shared/cluster/testing/factories.ts";
 import type { VolumeWriter } from "../../shared/cluster/volumes/volume-writers.ts";
 import { diagnoser } from "../causes/diagnosis.ts";
@@ -21,7 +21,7 @@ import { forgetCopies, returnToCopy } from "./volume-choices.ts";
 const HELD: VolumeWriter = { volume: "data", service: "db", slot: 1, madeAt: 1 };
 const OTHER_WRITES = "the task lacks a part of its data: volume data has other writes on";
 
-function written(generation: string, turn: number, ...continues: string[]): CopyRecord {
+function written(generation: string, turn: number, ...continues: string[]): EncodedRecord {
   const writers = [{ service: "db", slot: 1, serviceID: "db", taskID: generation, turn }];
   return { volume: "data", identity: "copy", disk: "disk", generation, continues, writers };
 }
@@ -40,7 +40,7 @@ async function connect(
 function report(
   cluster: SimulatedCluster,
   id: string,
-  record?: CopyRecord,
+  record?: EncodedRecord,
   ...held: VolumeWriter[]
 ): Promise<void> {
   const localVolumes = record === undefined || record.isMissing ? [] : ["data"];

@@ -4,12 +4,13 @@ import { unreachable } from "../../base/assert.ts";
 import { present } from "../../base/data/defined.ts";
 import type { Node, NodeDescription, Task, VolumeClaim } from "../../shared/cluster/objects.ts";
 import { hasEnded } from "../../shared/cluster/tasks/task-lifecycle.ts";
-import { isSameWriter, writerOf } from "../../shared/cluster/volumes/copy-records.ts";
+import { isMissing, isSameWriter, writerOf } from "../../shared/cluster/volumes/copy-records.ts";
 import {
   hasCopy,
   hasVolume,
   mountedVolumesOf,
 } from "../../shared/cluster/volumes/local-volumes.ts";
+import { decodeRecords, encodeRecord } from "../../shared/cluster/volumes/record-format.ts";
 import type { VolumeWriter } from "../../shared/cluster/volumes/volume-writers.ts";
 import { findNode } from "../store/queries/finders.ts";
 import type { Transaction } from "../store/store.ts";
@@ -35,14 +36,17 @@ export function takeReport(
 ): void {
   const claims = placedClaims(tx);
   if (copyRecords !== undefined) {
-    const records = storedRecordsOf(tx, before, [...bindRecords, ...copyRecords]);
+    const records = storedRecordsOf(tx, before, decodeRecords([...bindRecords, ...copyRecords]));
     const { copyRecords: _before, movedCopies: moved, ...rest } = findNode(tx, before.id);
     const movedCopies = moved?.filter(
       ({ volume, continues }) =>
         hasVolume(rest, volume) !== false &&
-        !records.some((each) => !each.isMissing && each.continues.at(-1) === continues.at(-1)),
+        !records.some((each) => !isMissing(each) && each.continues.at(-1) === continues.at(-1)),
     );
-    tx.put("node", { ...rest, ...present({ copyRecords: records, movedCopies }) });
+    tx.put("node", {
+      ...rest,
+      ...present({ copyRecords: records.map(encodeRecord), movedCopies }),
+    });
     for (const change of readReport(tx, before, findNode(tx, before.id))) apply(tx, change);
   }
   if (held !== undefined) beginSession(tx, before, held);

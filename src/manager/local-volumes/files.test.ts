@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { NODE_FEATURES } from "../../shared/cluster/nodes/node-features.ts";
-import type { CopyRecord, Mount, NodeDescription } from "../../shared/cluster/objects.ts";
+import type { EncodedRecord, Mount, NodeDescription } from "../../shared/cluster/objects.ts";
 import { makeNode } from "../../shared/cluster/testing/factories.ts";
 import { diagnoser } from "../causes/diagnosis.ts";
 import { markAllUnknown, setNodeReachable } from "../dispatcher/nodes/node-writes.ts";
@@ -31,7 +31,7 @@ async function started(mount = DATA, spec = {}, nodes = ["n1", "n2"]) {
   const report = async (
     id: string,
     look?: Look,
-    record?: Partial<CopyRecord> | readonly Partial<CopyRecord>[],
+    record?: Partial<EncodedRecord> | readonly Partial<EncodedRecord>[],
     hostname = id,
   ) => {
     const slot = first?.slot === undefined ? {} : { slot: first.slot };

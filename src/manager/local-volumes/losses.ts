@@ -1,15 +1,21 @@
 /** The copies that have had files, and are gone or empty. Pure. */
 import { onceForEach } from "../../base/data/memo.ts";
 import type { Node, StoredRecord, Task } from "../../shared/cluster/objects.ts";
-import { isBoundPath, isSameWriter, writerOf } from "../../shared/cluster/volumes/copy-records.ts";
+import {
+  contentOf,
+  isBoundPath,
+  isMissing,
+  isSameWriter,
+  writerOf,
+} from "../../shared/cluster/volumes/copy-records.ts";
 import { directoriesOn, hasCopy } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store/store.ts";
 import { earlierNodesOf } from "./rejoined-hosts.ts";
 import { openLossesOn, recordsOn } from "./stored-records.ts";
 
 /** Whether the copy may have files that no user has given up or replaced. */
-export function isWorthKeeping({ content, isMissing, loss }: StoredRecord): boolean {
-  return content !== "none" && (isMissing ? loss === "open" : loss === undefined);
+export function isWorthKeeping(record: StoredRecord): boolean {
+  return contentOf(record) !== "none" && record.loss === (isMissing(record) ? "open" : undefined);
 }
 
 /**
@@ -22,7 +28,7 @@ export function lossesOn(snapshot: Snapshot, node: Node | undefined): readonly S
     isBoundPath(volume) || writers.some(({ slot }) => slot === undefined);
   const earlier = earlierNodesOf(snapshot, node)
     .flatMap(recordsOn)
-    .filter((record) => record.content === "files" && isUnclaimed(record));
+    .filter((record) => contentOf(record) === "files" && isUnclaimed(record));
   return [...openLossesOn(node), ...earlier.filter(isWorthKeeping)];
 }
 
@@ -48,7 +54,7 @@ export function lostPathOf(
 const lostPathsAmong = onceForEach((nodes: readonly Node[]) =>
   nodes.flatMap((node) =>
     openLossesOn(node)
-      .filter(({ volume, isShared }) => isBoundPath(volume) && isShared !== true)
+      .filter((record) => isBoundPath(record.volume) && contentOf(record) !== "shared")
       .filter(({ volume }) => hasCopy(node, volume) === false)
       .map((record) => ({ node, record })),
   ),

@@ -1,8 +1,10 @@
 /** One row for each rule of README.md's table. In the store, db.1 has written its copy on n1 with the task `a`. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { NODE_FEATURES } from "../../shared/cluster/nodes/node-features.ts";
-import type { CopyRecord, Node } from "../../shared/cluster/objects.ts";
+import type { EncodedRecord, Node } from "../../shared/cluster/objects.ts";
+import { decodeRecords, encodeRecord } from "../../shared/cluster/volumes/record-format.ts";
 import { deploy, stayingCluster } from "../orchestrator/testing/volume-clusters.ts";
 import { findNode } from "../store/queries/finders.ts";
 import type { Transaction } from "../store/store.ts";
@@ -11,7 +13,11 @@ import { putMarks } from "./move-marks.ts";
 import { readReport, storedRecordsOf } from "./read-report.ts";
 import { locationOf } from "./volume-claims.ts";
 
-function written(generation: string, turn: number, rest: Partial<CopyRecord> = {}): CopyRecord {
+function written(
+  generation: string,
+  turn: number,
+  rest: Partial<EncodedRecord> = {},
+): EncodedRecord {
   const writers = [{ service: "db", slot: 1, serviceID: "db", taskID: generation, turn }];
   const copy = { volume: "data", identity: "copy", disk: "disk" };
   return { ...copy, generation, continues: [], writers, ...rest };
@@ -55,7 +61,7 @@ const STORES = {
   },
 } satisfies Record<string, (tx: Transaction) => void>;
 
-const ROWS: readonly [string, keyof typeof STORES, string, CopyRecord, ...string[]][] = [
+const ROWS: readonly [string, keyof typeof STORES, string, EncodedRecord, ...string[]][] = [
   ["an unchanged record", "usual", "n1", written("a", 5)],
   ["a new writer on the claimed copy", "usual", "n1", written("b", 6)],
   ["a later writer elsewhere", "usual", "n2", written("b", 6), "claim n2"],
@@ -115,7 +121,9 @@ test("each report has its changes", async (t) => {
       const known = findNode(tx, reporter === "joining" ? "n2" : reporter);
       const { description: _, ...joining } = known;
       const before = reporter === "joining" ? joining : known;
-      const node = change(tx, before.id, { copyRecords: storedRecordsOf(tx, before, [record]) });
+      const node = change(tx, before.id, {
+        copyRecords: storedRecordsOf(tx, before, decodeRecords([record])).map(encodeRecord),
+      });
       const changes = readReport(tx, before, node).map((each) => {
         if (each.kind === "move") return `move ${each.from.id} ${each.to.id}`;
         return each.kind === "distrust" ? each.kind : `${each.kind} ${each.nodeID}`;
@@ -129,10 +137,12 @@ test("only a copy that has had files is a loss", async () => {
   await using cluster = await stayingCluster(["n1"]);
   await deploy(cluster, "db");
   const snapshot = cluster.store.view();
-  const lossOf = (fields: Partial<CopyRecord>) =>
-    storedRecordsOf(snapshot, findNode(snapshot, "n1"), [
-      written("a", 5, { isMissing: true, ...fields }),
-    ])[0]?.loss;
+  const lossOf = (fields: Partial<EncodedRecord>) =>
+    storedRecordsOf(
+      snapshot,
+      findNode(snapshot, "n1"),
+      decodeRecords([written("a", 5, { isMissing: true, ...fields })]),
+    )[0]?.loss;
   const cases = [{}, { content: "files" }, { content: "none" }, { isReplaced: true }] as const;
   assert.deepEqual(cases.map(lossOf), ["open", "open", undefined, undefined]);
 });

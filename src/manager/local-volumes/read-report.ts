@@ -9,7 +9,9 @@ import type {
   VolumeClaim,
 } from "../../shared/cluster/objects.ts";
 import {
+  contentOf,
   isBoundPath,
+  isMissing,
   isSameWriter,
   JOB_SLOT,
   lastTurnOf,
@@ -19,7 +21,13 @@ import { hasCopy } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store/store.ts";
 import { markOf } from "./move-marks.ts";
 import { earlierNodesOf } from "./rejoined-hosts.ts";
-import { hasUsersFilesOf, isDeletedOn, recordOn, recordsOn } from "./stored-records.ts";
+import {
+  hasUsersFilesOf,
+  isDeletedOn,
+  lastRecordsOf,
+  recordOn,
+  recordsOn,
+} from "./stored-records.ts";
 import { isWaived } from "./unreported-nodes.ts";
 import {
   claimKeyOf,
@@ -63,23 +71,23 @@ export function storedRecordsOf(
 }
 
 function lossOf(snapshot: Snapshot, before: Node, record: CopyRecord): StoredRecord["loss"] {
-  const { volume, writers } = record;
+  const { volume, writers, state } = record;
   const old = storedOf(before, record);
   if (old?.loss === "accepted" && old.generation === record.generation) return "accepted";
-  if (record.isMissing !== true || record.content === "none") return undefined;
-  if (record.isReplaced === true) return undefined;
-  if (old?.isMissing === true) return old.loss;
+  if (!("was" in state) || state.was === "none" || state.kind === "replaced") return undefined;
+  if (old !== undefined && isMissing(old)) return old.loss;
   // A user who removes first the service and then the volume wants a fresh start.
   const needsIt = ({ serviceID, slot }: CopyWriter) =>
     snapshot.get("service", serviceID) !== undefined &&
     (slot === undefined || isBoundPath(volume) || claimsOn(before).has(volume));
-  const isOpen = record.isDeleted ? writers.some(needsIt) : !isUnneeded(snapshot, volume, before);
+  const isOpen =
+    state.kind === "deleted" ? writers.some(needsIt) : !isUnneeded(snapshot, volume, before);
   return isOpen ? "open" : undefined;
 }
 
 /** A lost copy and its successor can lie in one volume, so the generation comes first. */
-function storedOf({ copyRecords = [] }: Node, record: CopyRecord): StoredRecord | undefined {
-  const ofVolume = copyRecords.filter(
+function storedOf(node: Node, record: CopyRecord): StoredRecord | undefined {
+  const ofVolume = lastRecordsOf(node).filter(
     ({ volume, identity }) => volume === record.volume && identity === record.identity,
   );
   return (
@@ -112,7 +120,7 @@ export function readReport(snapshot: Snapshot, before: Node, node: Node): readon
       record.generation === report.old?.generation && record.isSent === report.old.isSent;
     if (isSame && !hasReturned(report)) return [];
     const ofHost = ofEarlierNodes(report);
-    if (isBoundPath(volume) || record.isShared === true) return ofHost;
+    if (isBoundPath(volume) || contentOf(record) === "shared") return ofHost;
     if (isClone(report)) return [{ kind: "give up", volume, nodeID: node.id }];
     const writes = [...ofWriters(report), ...ofStaleCopies(report)];
     return [...ofOldStore(report), ...ofHost, ...writes, ...ofMoves(report, writes)];
@@ -120,7 +128,7 @@ export function readReport(snapshot: Snapshot, before: Node, node: Node): readon
 }
 
 function hasReturned({ record, old }: Report): boolean {
-  return old?.isMissing === true && record.isMissing !== true;
+  return old !== undefined && isMissing(old) && !isMissing(record);
 }
 
 function isStored({ snapshot, old, node }: Report, { taskID }: CopyWriter): boolean {
@@ -150,7 +158,7 @@ function isClone({ snapshot, before, node, record }: Report): boolean {
   const hasRunAll = (other: Node) => {
     const original = recordOn(other, record.volume);
     if (other.id === node.id || other.status.state !== "ready") return false;
-    if (original?.identity !== record.identity || original.isMissing === true) return false;
+    if (original?.identity !== record.identity || isMissing(original)) return false;
     return record.writers.every(
       ({ taskID }) =>
         snapshot.get("task", taskID)?.nodeID === other.id ||
@@ -168,7 +176,7 @@ function ofWriters(report: Report): readonly ReportChange[] {
   const isMarked = markOf(snapshot, volume, node) !== undefined;
   return record.writers.flatMap((writer): readonly ReportChange[] => {
     const { service, slot, turn, taskID } = writer;
-    if (slot === undefined || record.content === "none") return [];
+    if (slot === undefined || contentOf(record) === "none") return [];
     const claim = { volume, service, slot };
     const held = heldClaimOf(snapshot, claim);
     if (held !== undefined && isHandedOver(report, held))

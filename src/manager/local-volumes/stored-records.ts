@@ -1,38 +1,45 @@
 /** The nodes' last reported records of their copies, and what a new writer adds to them. Pure. */
+
 import { present } from "../../base/data/defined.ts";
 import { onceForEach } from "../../base/data/memo.ts";
 import { COPY_RECORDS } from "../../shared/cluster/nodes/node-features.ts";
 import type { Node, StoredRecord, Task, VolumeClaim } from "../../shared/cluster/objects.ts";
 import { keepsData } from "../../shared/cluster/tasks/failover.ts";
-import { lastTurnOf } from "../../shared/cluster/volumes/copy-records.ts";
+import { contentOf, isMissing, lastTurnOf } from "../../shared/cluster/volumes/copy-records.ts";
 import {
   hasCopy,
   hasDirectories,
   writtenVolumesOf,
 } from "../../shared/cluster/volumes/local-volumes.ts";
+import { decodeRecords } from "../../shared/cluster/volumes/record-format.ts";
 import type { Snapshot } from "../store/store.ts";
 import { sentVolumesOf } from "./move-marks.ts";
 
 /** A node whose last session had 0.6.0 has written without recording, so its stored records prove nothing. */
 export function recordsOn(node: Node | undefined): readonly StoredRecord[] {
-  return (node?.description?.features?.includes(COPY_RECORDS) && node.copyRecords) || [];
+  return node?.description?.features?.includes(COPY_RECORDS) ? lastRecordsOf(node) : [];
+}
+
+export function lastRecordsOf({ copyRecords }: Node): readonly StoredRecord[] {
+  return copyRecords === undefined ? [] : decodeRecords(copyRecords);
 }
 
 /** The record of the node's copy, or of its last one if it has none. */
 export function recordOn(node: Node | undefined, volume: string): StoredRecord | undefined {
   const record = recordsOn(node).findLast((each) => each.volume === volume);
-  if (!node || !record || (record.isMissing && hasCopy(node, volume))) return undefined;
+  if (!node || !record || (isMissing(record) && hasCopy(node, volume))) return undefined;
   return { ...record, ...node.movedCopies?.find((each) => each.volume === volume) };
 }
 
 /** Whether the node's copy was empty after its last writer. It then holds no task, and causes no warning. */
 export function isBlankOn(node: Node | undefined, volume: string): boolean {
-  return recordsOn(node).findLast((each) => each.volume === volume)?.content === "none";
+  const record = recordsOn(node).findLast((each) => each.volume === volume);
+  return record !== undefined && contentOf(record) === "none";
 }
 
 /** Whether the node's copy was deleted or emptied on its own disk. A copy whose disk is away may return. */
 export function isDeletedOn(node: Node | undefined, volume: string): boolean {
-  return recordOn(node, volume)?.isDeleted === true;
+  return recordOn(node, volume)?.state.kind === "deleted";
 }
 
 /** Whether the copy's last writer found a user's files. Those from before the replica's first start are no copy of its data. */
@@ -48,7 +55,7 @@ export function hasUsersFilesOf(
 
 /** The copies that have vanished under their services, until they return or a user gives them up. */
 export function openLossesOn(node: Node | undefined): readonly StoredRecord[] {
-  return recordsOn(node).filter(({ isMissing, loss }) => isMissing && loss === "open");
+  return recordsOn(node).filter((record) => isMissing(record) && record.loss === "open");
 }
 
 /** Gives a writer or the sender of a move what its node records before the start. */
@@ -66,5 +73,5 @@ export function withTurn(snapshot: Snapshot, task: Task, node: Node): Task {
 }
 
 const turnsOf = onceForEach((nodes: readonly Node[]) =>
-  nodes.map(({ copyRecords = [] }) => Math.max(0, ...copyRecords.map(lastTurnOf))),
+  nodes.map((node) => Math.max(0, ...lastRecordsOf(node).map(lastTurnOf))),
 );

@@ -184,7 +184,11 @@ function forgetBind(tx: Transaction, path: string, nodeID: string): void {
 }
 
 /** The IDs of the record's writers that have left the node, or have a successor on another one. */
-export function leaversOf(snapshot: Snapshot, node: Node, { writers }: CopyRecord): string[] {
+export function leaversOf(
+  snapshot: Snapshot,
+  node: Node,
+  { writers }: Pick<CopyRecord, "writers">,
+): string[] {
   const stays = (task: Task | undefined) =>
     task !== undefined &&
     isWanted(task) &&

@@ -2,7 +2,9 @@
 
 import { defined, present } from "../../base/data/defined.ts";
 import type { Node, SpareCopy, VolumeClaim, VolumePlace } from "../../shared/cluster/objects.ts";
+import { isMissing } from "../../shared/cluster/volumes/copy-records.ts";
 import { hasCopy } from "../../shared/cluster/volumes/local-volumes.ts";
+import { decodeRecords, encodeRecord } from "../../shared/cluster/volumes/record-format.ts";
 import { findCluster } from "../store/queries/finders.ts";
 import type { Transaction } from "../store/store.ts";
 import { earlierNodesOf, laterNodeOf } from "./rejoined-hosts.ts";
@@ -55,11 +57,10 @@ export function acceptLoss(tx: Transaction, volume: string, nodeID: string): voi
   for (const node of host === undefined ? [] : [host, ...earlierNodesOf(tx, host)]) {
     if (node.copyRecords === undefined) continue;
     const isRetired = laterNodeOf(tx, node) !== undefined;
-    const copyRecords = node.copyRecords.map((each) =>
-      each.volume === volume && (each.isMissing || isRetired)
-        ? { ...each, loss: "accepted" as const }
-        : each,
-    );
+    const copyRecords = decodeRecords(node.copyRecords).map((each) => {
+      const isLost = each.volume === volume && (isMissing(each) || isRetired);
+      return encodeRecord(isLost ? { ...each, loss: "accepted" } : each);
+    });
     tx.put("node", { ...node, copyRecords });
   }
 }

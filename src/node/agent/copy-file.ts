@@ -1,9 +1,11 @@
 /** The file with a host's records of its copies. Like the volumes, it outlives the node's membership. */
+
 import * as v from "valibot";
 import { type FileFormat, formatFields, readFormatted } from "../../base/disk/file-format.ts";
 import { readIfPresent, replaceFile } from "../../base/disk/files.ts";
 import type { CopyRecord } from "../../shared/cluster/objects.ts";
 import { isBoundPath } from "../../shared/cluster/volumes/copy-records.ts";
+import { encodeRecord } from "../../shared/cluster/volumes/record-format.ts";
 import { decodeCopyRecords } from "../../shared/protocol/wire/objects.ts";
 
 const FORMAT: FileFormat = { current: 1, since: "0.7.0", migrations: [] };
@@ -26,9 +28,8 @@ export function readCopyFile(path: string): CopyFile | undefined {
   };
 }
 
-/** Version 0.7.0 reads only `copies`, and would take a path for a volume. */
 export function writeCopyFile(path: string, { records, fromImages }: CopyFile): Promise<void> {
-  const { copies = [], binds } = Object.groupBy(records, ({ volume }) =>
+  const { copies = [], binds } = Object.groupBy(records.map(encodeRecord), ({ volume }) =>
     isBoundPath(volume) ? "binds" : "copies",
   );
   const content = { ...formatFields(FORMAT), copies, binds, fromImages: [...fromImages] };

@@ -9,6 +9,7 @@ import { silentLogger } from "../../base/logger.ts";
 import { systemRandom } from "../../base/random.ts";
 import type { Labels, Mount, Task, TaskState } from "../../shared/cluster/objects.ts";
 import { makeTask } from "../../shared/cluster/testing/factories.ts";
+import { encodeRecord } from "../../shared/cluster/volumes/record-format.ts";
 import { FakeEngine } from "../engine/testing/fake-engine.ts";
 import { COPY_RECORDS_FILE, CopyRecorder } from "./copy-recorder.ts";
 import { FactTable } from "./facts.ts";
@@ -64,17 +65,19 @@ function makeHost(t: TestContext) {
     };
     const lines = async () => {
       await recorder.localVolumes();
-      return facts.now.copyRecords.map((record) =>
-        [
-          record.writers.map(({ taskID }) => taskID).join(),
-          record.isShared ? "shared" : record.content,
-          record.isDeleted ? "deleted" : record.isMissing && "missing",
-          record.providedAtMs !== undefined && "provided",
-          record.isReplaced && "replaced",
-        ]
-          .filter(Boolean)
-          .join(" "),
-      );
+      return facts.now.copyRecords
+        .map(encodeRecord)
+        .map((record) =>
+          [
+            record.writers.map(({ taskID }) => taskID).join(),
+            record.isShared ? "shared" : record.content,
+            record.isDeleted ? "deleted" : record.isMissing && "missing",
+            record.providedAtMs !== undefined && "provided",
+            record.isReplaced && "replaced",
+          ]
+            .filter(Boolean)
+            .join(" "),
+        );
     };
     return { recorder, facts, run, lines };
   };

@@ -20,6 +20,7 @@ import {
   checkedRecord,
   emptyText,
   isBoundPath,
+  isMissing,
   nounOf,
   type Sighting,
   withWriter,
@@ -230,7 +231,7 @@ export class CopyRecorder {
 
   async #lacksFiles(task: Task, name: string): Promise<boolean> {
     await this.#check(name);
-    if (this.#records.some(({ volume, isMissing }) => volume === name && !isMissing)) return false;
+    if (this.#records.some((it) => it.volume === name && !isMissing(it))) return false;
     if (!isEmpty(await this.#directoryFor(task, name))) return false;
     this.#lookAgain();
     return true;
@@ -320,7 +321,7 @@ export class CopyRecorder {
   }
 
   #set(records: readonly CopyRecord[]): void {
-    const missingFirst = records.toSorted((a, b) => Number(!a.isMissing) - Number(!b.isMissing));
+    const missingFirst = records.toSorted((a, b) => Number(!isMissing(a)) - Number(!isMissing(b)));
     const kept = [true, false].flatMap((isBound) =>
       missingFirst.filter(({ volume }) => isBoundPath(volume) === isBound).slice(-RECORDS_MAX),
     );

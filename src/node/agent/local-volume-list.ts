@@ -1,10 +1,16 @@
 /** Keeps the list of the Engine's local volumes. Managers return tasks to the node that has theirs. */
+
 import { type Clock, within } from "../../base/clock.ts";
 import { defined, present } from "../../base/data/defined.ts";
 import { Reconciler } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
-import { type CopyRecord, type NodeDescription } from "../../shared/cluster/objects.ts";
+import {
+  type CopyRecord,
+  type EncodedRecord,
+  type NodeDescription,
+} from "../../shared/cluster/objects.ts";
 import { isBoundPath } from "../../shared/cluster/volumes/copy-records.ts";
+import { encodeRecord } from "../../shared/cluster/volumes/record-format.ts";
 import type { CopyRecorder, VolumeNames } from "./copy-recorder.ts";
 
 /** A description has at most 64 KB. A longer list is not reported, and managers go by the node's tasks alone. */
@@ -43,9 +49,10 @@ export class LocalVolumeList {
 
   /** The names, and the last records that fit beside them. Those of bind mounts give way first. */
   reportWith(
-    all: readonly CopyRecord[],
+    decoded: readonly CopyRecord[],
   ): VolumeNames & Pick<NodeDescription, "copyRecords" | "bindRecords"> {
-    const isBound = ({ volume }: CopyRecord) => isBoundPath(volume);
+    const all = decoded.map(encodeRecord);
+    const isBound = ({ volume }: EncodedRecord) => isBoundPath(volume);
     const ofVolumes = all.filter((record) => !isBound(record));
     const { localVolumes, memoryVolumes } = this.#names;
     // Managers take an empty volume without a record for a loss, so the facts give way before a record does.

@@ -7,6 +7,7 @@ import type { Snapshot, Transaction } from "../../../src/manager/store/store.ts"
 import { NODE_FEATURES } from "../../../src/shared/cluster/nodes/node-features.ts";
 import {
   type CopyRecord,
+  type EncodedRecord,
   isTaskStateAtLeast,
   isTerminal,
   type Node,
@@ -15,8 +16,13 @@ import {
   type TaskState,
 } from "../../../src/shared/cluster/objects.ts";
 import { isWanted } from "../../../src/shared/cluster/tasks/task-lifecycle.ts";
-import { asMissing, withWriter } from "../../../src/shared/cluster/volumes/copy-records.ts";
+import {
+  asMissing,
+  contentOf,
+  withWriter,
+} from "../../../src/shared/cluster/volumes/copy-records.ts";
 import { followedVolumesOf } from "../../../src/shared/cluster/volumes/local-volumes.ts";
+import { decodeRecords, encodeRecord } from "../../../src/shared/cluster/volumes/record-format.ts";
 import { DATA } from "./shapes.ts";
 
 export const NODE_IDS = ["n1", "n2", "n3"];
@@ -78,11 +84,14 @@ export class Hosts {
     if (state === "down") this.interrupt(id);
   }
 
-  recordsOf(id: string): readonly CopyRecord[] {
-    return (this.records.get(id) ?? []).map((record) => {
-      const { isMissing: _wasMissing, isDeleted: _wasDeleted, ...rest } = record;
-      return rest.identity === this.#identityOn(id) ? rest : asMissing(record, this.#diskOn(id));
-    });
+  recordsOf(id: string): readonly EncodedRecord[] {
+    return (this.records.get(id) ?? [])
+      .map((record) =>
+        record.identity === this.#identityOn(id)
+          ? { ...record, state: { kind: contentOf(record) } }
+          : asMissing(record, this.#diskOn(id)),
+      )
+      .map(encodeRecord);
   }
 
   #diskOn(id: string): string {
@@ -153,7 +162,7 @@ export class Hosts {
         disk: this.#diskOn(nodeID),
         generation: id,
       };
-      this.records.set(nodeID, withWriter(this.recordsOf(nodeID), task, copy));
+      this.records.set(nodeID, withWriter(decodeRecords(this.recordsOf(nodeID)), task, copy));
       this.change(tx, nodeID, {});
     }
   }

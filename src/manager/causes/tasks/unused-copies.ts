@@ -3,7 +3,9 @@ import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
 import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Node, StoredRecord, Task } from "../../../shared/cluster/objects.ts";
 import {
+  contentOf,
   isBoundPath,
+  isMissing,
   isSameWriter,
   nounOf,
   writerOf,
@@ -122,7 +124,7 @@ function holderOf(volume: string): string {
 
 /** The mount point of the present copy, if that lies over the lost one. */
 function mountOver(node: Node, { volume, mountPoint: lower }: StoredRecord): string | undefined {
-  const upper = recordsOn(node).find((it) => it.volume === volume && !it.isMissing)?.mountPoint;
+  const upper = recordsOn(node).find((it) => it.volume === volume && !isMissing(it))?.mountPoint;
   const isOver =
     lower !== undefined && upper !== lower && upper?.startsWith(lower.replace(/\/?$/, "/"));
   return isOver ? upper : undefined;
@@ -165,7 +167,8 @@ export function lostCopies({ snapshot, service, wanted }: Subject): readonly Cau
 }
 
 function lacksCopy(snapshot: Snapshot, task: Task, node: Node, record: StoredRecord): boolean {
-  const { volume, writers, isShared, isDeleted } = record;
+  const { volume, writers } = record;
+  const [isShared, isDeleted] = [contentOf(record) === "shared", record.state.kind === "deleted"];
   if (!directoriesOn(node, task).includes(volume)) return false;
   // A container keeps the directory with which it has started, even when the disk with its earlier files returns.
   if (writers.some(({ taskID }) => taskID === task.id))

@@ -13,9 +13,24 @@ export interface Directory {
   readonly hasFiles?: boolean;
 }
 
+/**
+ * What a node knows of a copy's files. `files`: it has seen some. `none`: the copy was empty after its last writer.
+ * `unseen`: neither is known yet. `shared`: they lie on a shared file system, which it never reads.
+ */
+export type Content = "unseen" | "files" | "none" | "shared";
+
+/**
+ * A copy is _missing_ if it is gone, is another one, or has lost its files. `away`: it may return with its disk. `deleted`:
+ * its disk is there. `replaced`: a user has put other files in its place, and a writer has started on them.
+ */
+export type RecordState =
+  | { readonly kind: Content }
+  | { readonly kind: "away" | "deleted" | "replaced"; readonly was: Content };
+
 export interface CopyRecord {
   /** A volume's name, or the path of a bind mount's source. */
   readonly volume: string;
+  readonly state: RecordState;
   /** Differs for a volume that was created again, or that lies on another disk. */
   readonly identity: string;
   /** The identity of the Engine's directory for all volumes, at the last writer's start. */
@@ -28,23 +43,14 @@ export interface CopyRecord {
   readonly writers: readonly CopyWriter[];
   /** A move has read this generation, so any other copy may continue it. */
   readonly isSent?: true;
-  /** The identity of the directory with the files, which is a bound volume's `device`. Absent in records of 0.7.0. */
+  /** The identity of the directory with the files, which is a bound volume's `device`. Absent until the node has looked into it. */
   readonly directory?: string;
   /** That directory's mount point. It differs while its disk is not mounted. */
   readonly mountPoint?: string;
   /** When the node found that directory, at the last writer's start. A directory that its disk hid has not changed since. */
   readonly foundAtMs?: number;
-  readonly isShared?: true;
-  /** `files`: the node has seen some. `none`: it was empty after its last writer. Absent while neither is known. */
-  readonly content?: "files" | "none";
   /** Set if the last writer found files that no task had written: when a user has put them there. */
   readonly providedAtMs?: number;
-  /** A user has put other files in this copy's place, and a writer has started on them. */
-  readonly isReplaced?: true;
-  /** The volume is gone, is another one, or has lost its files. */
-  readonly isMissing?: true;
-  /** The copy was missing while its disk was there. Any other missing copy may return with its disk. */
-  readonly isDeleted?: true;
 }
 
 export interface CopyWriter {
@@ -65,6 +71,17 @@ export interface StoredRecord extends CopyRecord {
   /** The writers whose files in this bound path a user has given up. Other replicas keep theirs. */
   readonly forgottenTasks?: readonly string[];
 }
+
+/** A record in a node's file, in its reports and in the store. Only `record-format.ts` reads the state's fields. */
+export interface EncodedRecord extends Omit<CopyRecord, "state"> {
+  readonly isShared?: true;
+  readonly content?: "files" | "none";
+  readonly isMissing?: true;
+  readonly isDeleted?: true;
+  readonly isReplaced?: true;
+}
+
+export type EncodedStoredRecord = EncodedRecord & Omit<StoredRecord, "state">;
 
 /** The generations that a move has brought to a node, until that node has recorded them. */
 export type MovedCopy = Pick<CopyRecord, "volume" | "continues">;

@@ -3,7 +3,7 @@
 import { InvalidParameterError } from "../../../base/errors.ts";
 import type { NodeID } from "../../../base/ids.ts";
 import type { HiddenRoute } from "../networks/hidden-routes.ts";
-import { type CopyRecord, type MovedCopy, type StoredRecord } from "./copy-record.ts";
+import { type EncodedRecord, type EncodedStoredRecord, type MovedCopy } from "./copy-record.ts";
 import type { FloatingStatus } from "./floating-status.ts";
 import type { HostProblem } from "./host-problem.ts";
 import type { Labels, ObjectMeta } from "./meta.ts";
@@ -156,9 +156,9 @@ export interface NodeDescription {
   readonly filledVolumes?: readonly string[];
   readonly sharedVolumes?: readonly string[];
   /** The records of bind mounts. They are sent apart, because a leader of 0.7.0 would take a path for a volume. */
-  readonly bindRecords?: readonly CopyRecord[];
+  readonly bindRecords?: readonly EncodedRecord[];
   /** Those of missing copies come first. Absent in the store, which has `Node.copyRecords`. */
-  readonly copyRecords?: readonly CopyRecord[];
+  readonly copyRecords?: readonly EncodedRecord[];
   /** The host shuts down in order, as for a reboot. Managers keep this until the node can run tasks again. */
   readonly isShuttingDown?: true;
   /** Its part in each floating address. `addresses` and `interfaces` never have these. */
@@ -285,7 +285,7 @@ export interface Node extends ObjectMeta {
   readonly volumeClaims?: readonly VolumeClaim[];
   readonly spareCopies?: readonly SpareCopy[];
   /** The last reported records. They lie outside the description, so they outlast one without records. */
-  readonly copyRecords?: readonly StoredRecord[];
+  readonly copyRecords?: readonly EncodedStoredRecord[];
   readonly movedCopies?: readonly MovedCopy[];
   /** Set from the start of the only manager or a forced cluster, at this revision, until the node's next session. */
   readonly unreported?: {

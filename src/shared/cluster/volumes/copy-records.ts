@@ -1,12 +1,27 @@
 /** Updates and compares the records of copies. Pure. */
-import { defined, present } from "../../../base/data/defined.ts";
-import type { CopyRecord, CopyWriter, Directory, Task } from "../objects.ts";
+import { defined } from "../../../base/data/defined.ts";
+import {
+  type Content,
+  type CopyRecord,
+  type CopyWriter,
+  type Directory,
+  type Task,
+} from "../objects.ts";
 
 /** The slot in a job's claim and record. Those of replicas begin with 1. */
 export const JOB_SLOT = 0;
 
 /** A record keeps so many writers and moves. The source of an earlier move then counts as diverged. */
 const HISTORY_MAX = 8;
+
+export function isMissing({ state }: CopyRecord): boolean {
+  return "was" in state;
+}
+
+/** For a missing copy, its content when the node last saw it. */
+export function contentOf({ state }: CopyRecord): Content {
+  return "was" in state ? state.was : state.kind;
+}
 
 /**
  * Whether the copy has all writes of the other one. A record can be older than its disk, and a copy that was sent on
@@ -67,11 +82,10 @@ export interface CopyUse {
 export function asMissing(record: CopyRecord, disk: string, mountPoint?: string): CopyRecord {
   const isOnMount =
     [record.mountPoint, mountPoint].includes(undefined) || record.mountPoint === mountPoint;
-  return {
-    ...record,
-    isMissing: true,
-    ...present({ isDeleted: record.disk === disk && isOnMount }),
-  };
+  const { kind } = record.state;
+  if (kind === "deleted" || kind === "replaced") return record;
+  const isDeleted = record.disk === disk && isOnMount;
+  return { ...record, state: { kind: isDeleted ? "deleted" : "away", was: contentOf(record) } };
 }
 
 /** The record after a look. Undefined if a user has filled a copy that its writers had left empty. */
@@ -81,37 +95,35 @@ export function checkedRecord(
   { isWritten, wasWritten }: CopyUse,
   nowMs: number,
 ): CopyRecord | undefined {
-  const { isMissing: _missing, isDeleted: _deleted, content, ...found } = record;
   if (identity !== record.identity) return asMissing(record, disk);
-  const isOfOlderVersion = record.directory === undefined;
-  const unchanged = { ...found, ...defined({ content }) };
-  if (directory === undefined) return isOfOlderVersion ? unchanged : record;
-  if (!isOfOlderVersion && !isInDirectory(record, directory))
+  const content = contentOf(record);
+  const isFirstLook = record.directory === undefined;
+  const unchanged = { ...record, state: { kind: content } };
+  if (directory === undefined) return isFirstLook ? unchanged : record;
+  if (!isFirstLook && !isInDirectory(record, directory))
     return asMissing(record, disk, directory.mountPoint);
-  if (record.isShared === true) return unchanged;
-  const placed = { ...found, ...placeOf(directory), foundAtMs: record.foundAtMs ?? nowMs };
-  if (placed.directory === undefined || placed.isShared === true) return placed;
+  if (content === "shared") return unchanged;
+  const placed = { ...record, ...placeOf(directory), foundAtMs: record.foundAtMs ?? nowMs };
+  const having = (kind: Content) => ({ ...placed, state: { kind } });
+  if (directory.storage === "shared") return having("shared");
+  if (placed.directory === undefined) return having("unseen");
   if (directory.hasFiles === true)
-    return content === "none" && !isWritten ? undefined : { ...placed, content: "files" };
+    return content === "none" && !isWritten ? undefined : having("files");
   // A task may empty its own directory, as a queue does. Its successor then lacks nothing.
-  if (content === "files" && (record.isMissing === true || !wasWritten))
-    return asMissing(record, disk);
-  if (isWritten) return placed;
+  if (content === "files" && (isMissing(record) || !wasWritten)) return asMissing(record, disk);
+  if (isWritten) return having("unseen");
   // The directory of such a record may be the mount point of a disk that is away.
-  return isOfOlderVersion ? unchanged : { ...placed, content: "none" };
+  return isFirstLook ? unchanged : having("none");
 }
 
 function isInDirectory(record: CopyRecord, { storage, identity }: Directory): boolean {
-  return record.isShared === true ? storage === "shared" : record.directory === identity;
+  return contentOf(record) === "shared" ? storage === "shared" : record.directory === identity;
 }
 
 /** Files in memory end with each reboot, so their loss is no news. */
-function placeOf(
-  directory: Directory | undefined,
-): Pick<CopyRecord, "directory" | "mountPoint" | "isShared"> {
+function placeOf(directory: Directory | undefined): Pick<CopyRecord, "directory" | "mountPoint"> {
   if (directory?.storage !== "disk" && directory?.storage !== "shared") return {};
-  const { identity, mountPoint, storage } = directory;
-  return { directory: identity, mountPoint, ...present({ isShared: storage === "shared" }) };
+  return { directory: directory.identity, mountPoint: directory.mountPoint };
 }
 
 /** Matches no directory, so the new writer's files do not count as the return of the lost ones. */
@@ -129,7 +141,7 @@ export function withWriter(
 ): readonly CopyRecord[] {
   const isOfVolume = ({ volume }: { readonly volume: string }) => volume === copy.volume;
   const old = records.findLast(
-    (each) => isOfVolume(each) && each.identity === copy.identity && each.isMissing !== true,
+    (each) => isOfVolume(each) && each.identity === copy.identity && !isMissing(each),
   );
   // One node with a damaged turn must not make the reports of all others invalid.
   const turn = Math.min(Math.max(task.volumeTurn ?? 0, lastTurnOf(old)), Number.MAX_SAFE_INTEGER);
@@ -148,22 +160,23 @@ export function withWriter(
   const isProvided = old === undefined && (hasFiles || directory?.storage === "shared");
   const earlier = (record: CopyRecord): CopyRecord | [] => {
     const missing = asMissing(record, copy.disk, directory?.mountPoint);
-    if (record.content === "none") return [];
+    if (contentOf(record) === "none") return [];
     // A volume may be deleted while the device that it has bound keeps its files.
     const isOnMount =
       record.mountPoint === undefined || record.mountPoint === directory?.mountPoint;
-    if (isProvided && missing.isDeleted === true && isOnMount) return [];
-    if (isProvided && !hasLainBelow(directory, record)) return { ...missing, isReplaced: true };
+    if (isProvided && missing.state.kind === "deleted" && isOnMount) return [];
+    if (isProvided && !hasLainBelow(directory, record))
+      return { ...missing, state: { kind: "replaced", was: contentOf(record) } };
     const isEmptied = record.directory !== undefined && record.directory === directory?.identity;
     return isEmptied ? { ...missing, directory: EMPTIED } : missing;
   };
-  const { directory: known, mountPoint, isShared } = old ?? {};
+  const { directory: known, mountPoint } = old ?? {};
+  const isShared =
+    known === undefined ? directory?.storage === "shared" : old?.state.kind === "shared";
   const record: CopyRecord = {
     ...copy,
-    ...(known === undefined
-      ? placeOf(directory)
-      : defined({ directory: known, mountPoint, isShared })),
-    ...(hasFiles ? { content: "files" } : {}),
+    ...(known === undefined ? placeOf(directory) : defined({ directory: known, mountPoint })),
+    state: { kind: isShared ? "shared" : hasFiles ? "files" : "unseen" },
     ...(isProvided ? { providedAtMs: directory.changedAtMs ?? 0 } : {}),
     continues: (origin?.continues ?? []).slice(-HISTORY_MAX),
     writers: writers.slice(-HISTORY_MAX),

@@ -8,7 +8,8 @@ import { FILE_CHECKS } from "../nodes/node-features.ts";
 import type { Labels, Mount, Node, Task } from "../objects.ts";
 import { hasAddress, isShared, isWritable } from "../tasks/failover.ts";
 import { expandText, type TemplateNode } from "../tasks/template.ts";
-import { isBoundPath } from "./copy-records.ts";
+import { isBoundPath, isMissing } from "./copy-records.ts";
+import { decodeRecords } from "./record-format.ts";
 
 export interface LocalVolume {
   readonly name: string;
@@ -147,7 +148,12 @@ export function hasVolume({ description }: Node, name: string): boolean | undefi
  */
 export function hasCopy(node: Node, name: string): boolean | undefined {
   if (hasFiles(node, name) !== false) return isBoundPath(name) ? undefined : hasVolume(node, name);
-  return node.copyRecords?.some(({ volume, isMissing }) => volume === name && !isMissing) === true;
+  return hasRecord(node, name);
+}
+
+function hasRecord({ copyRecords }: Node, name: string): boolean {
+  const records = copyRecords === undefined ? [] : decodeRecords(copyRecords);
+  return records.some((record) => record.volume === name && !isMissing(record));
 }
 
 /** The node's last look into a volume or a bound path. Undefined if it cannot look, as with 0.7.0. */

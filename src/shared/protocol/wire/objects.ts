@@ -12,6 +12,7 @@ import { isMTU } from "../../cluster/networks/network-constants.ts";
 import { FIREWALLS } from "../../cluster/objects/host-problem.ts";
 import type { Network, NodeDescription, Task } from "../../cluster/objects.ts";
 import { type CopyRecord, TASK_STATES } from "../../cluster/objects.ts";
+import { decodeRecords } from "../../cluster/volumes/record-format.ts";
 import type { VolumeWriter } from "../../cluster/volumes/volume-writers.ts";
 import type {
   LogSubscription,
@@ -160,7 +161,7 @@ const copyRecords = v.array(
 );
 
 export function decodeCopyRecords(value: unknown): readonly CopyRecord[] {
-  return v.parse(copyRecords, value);
+  return decodeRecords(v.parse(copyRecords, value));
 }
 
 const nodeDescription = v.object({
