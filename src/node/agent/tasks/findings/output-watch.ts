@@ -18,8 +18,11 @@ import { lastLines, oneLine } from "./program-output.ts";
  */
 export const FIRST_LOOK_MS = 10_000;
 const PAUSE_MS_MAX = 3_600_000;
-/** Empty lines are left out, so more lines are read than are kept. */
-const LOG = { stdout: true, stderr: true, follow: false, timestamps: false, tail: 20 };
+const LOG = { stdout: true, stderr: true, follow: false, timestamps: false };
+/** The lines that are read of a running task. Empty lines are left out, so more are read than are kept. */
+const TAIL = 20;
+/** The lines that are read of a failed task. A stack trace of Java or Go can put hundreds after the error. */
+const FAILURE_TAIL = 1_000;
 /** The rest of a longer line is ignored. */
 const LINE_BYTES_MAX = 1_024;
 /** A log that takes longer is not reported. */
@@ -74,12 +77,12 @@ export class OutputWatch {
   }
 
   /** The last lines of the log after that time, without the task's secrets. */
-  async linesSince(containerID: string, sinceMs: number): Promise<readonly string[]> {
+  async linesSince(containerID: string, sinceMs: number, tail = TAIL): Promise<readonly string[]> {
     const { machine, files } = this.#components;
     const secrets = await files.secretsOf(machine.task);
     return secrets === undefined
       ? []
-      : lastLines(await this.#readLog(containerID, sinceMs), secrets);
+      : lastLines(await this.#readLog(containerID, sinceMs, tail), secrets);
   }
 
   async #followStart(containerID: string): Promise<void> {
@@ -103,23 +106,23 @@ export class OutputWatch {
 
   async #reportLog(containerID: string): Promise<void> {
     const { signal, setFindings } = this.#components;
-    const logLines = await this.linesSince(containerID, 0);
+    const logLines = await this.linesSince(containerID, 0, FAILURE_TAIL);
     if (logLines.length > 0 && !signal.aborted) setFindings({ logLines });
   }
 
   /** Empty if the logging driver cannot be read. */
-  async #readLog(containerID: string, sinceMs: number): Promise<string> {
+  async #readLog(containerID: string, sinceMs: number, tail: number): Promise<string> {
     const { machine, engine, clock, log } = this.#components;
     const late = new AbortController();
     const timer = clock.timer("last-log-lines", LOG_MS_MAX, () => late.abort());
     const signal = AbortSignal.any([this.#components.signal, late.signal]);
-    const options = sinceMs > 0 ? { ...LOG, since: (sinceMs / 1_000).toFixed(3) } : LOG;
+    const options = { ...LOG, tail, ...(sinceMs > 0 && { since: (sinceMs / 1_000).toFixed(3) }) };
     const lines: string[] = [];
     try {
       for await (const { data } of engine.logs(containerID, options, signal)) {
         lines.push(Buffer.from(data.subarray(0, LINE_BYTES_MAX)).toString().trimEnd());
         // A logging plugin may ignore `tail`.
-        if (lines.length > LOG.tail) lines.shift();
+        if (lines.length > tail) lines.shift();
       }
       return signal.aborted ? "" : lines.join("\n");
     } catch (error) {

@@ -5,8 +5,8 @@ import { FINDING_LIMITS } from "../../../../shared/cluster/objects.ts";
 import { lastLines, oneLine } from "./program-output.ts";
 
 test("the last five lines that are not empty are kept, without colours and control characters", () => {
-  const output = `0\n1\n\n2\r\n\u001b[31m3\u001b[0m\n\tat 4\u0000\n${"x".repeat(999)}\n \n`;
-  assert.deepEqual(lastLines(output, []), ["1", "2", "3", " at 4", `${"x".repeat(199)}…`]);
+  const output = `0\n1\n\n2\r\n\u001b[31m3\u001b[0m\n\tto 4\u0000\n${"x".repeat(999)}\n \n`;
+  assert.deepEqual(lastLines(output, []), ["1", "2", "3", " to 4", `${"x".repeat(199)}…`]);
 });
 
 test("a check's output becomes one line, and a long one keeps its end", () => {
