@@ -2,6 +2,7 @@
 import { atOnce } from "../../../src/base/in-parts.ts";
 import { promoteCanary } from "../../../src/daemon/api/services/canary-writes.ts";
 import {
+  canRollBack,
   createService,
   rollBackService,
   updateService,
@@ -97,7 +98,7 @@ const TABLE = {
   zero: scale((replicas) => replicas > 0 && 0),
   one: scale((replicas) => replicas === 0 && 1),
   rollback(cluster, tx): void {
-    need(cluster.service(tx).previousSpec);
+    need(canRollBack(cluster.service(tx)));
     rollBackService(tx, request(cluster, tx));
   },
   promote: (cluster, tx) => promoteCanary(tx, cluster.service(tx), false),

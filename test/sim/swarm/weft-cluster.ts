@@ -1,6 +1,7 @@
 /** The explorer's cluster, which has Weft's real writes and control loops, with one service. */
 import assert from "node:assert/strict";
 import {
+  canRollBack,
   createService,
   rollBackService,
   updateService,
@@ -71,7 +72,7 @@ class WeftCluster implements Cluster {
   }
 
   async rollBack(): Promise<void> {
-    if (this.#explored.service().previousSpec === undefined) return;
+    if (!canRollBack(this.#explored.service())) return;
     await this.#explored.store.update((tx) => rollBackService(tx, this.#request()));
   }
 

@@ -45,7 +45,7 @@ import { checkPorts } from "./port-conflicts.ts";
 import { checkProxyPorts, checkRoute } from "./route-conflicts.ts";
 import { isNamedLike } from "./service-names.ts";
 import { checkTLSSecret } from "./tls-secret.ts";
-import { afterWrite, isBeingUpdated } from "./unfinished-updates.ts";
+import { afterWrite, hasNeverRun, isBeingUpdated } from "./unfinished-updates.ts";
 
 export interface ServiceWrite {
   readonly spec: ServiceSpec;
@@ -125,12 +125,23 @@ function mayRollBack(snapshot: Snapshot, service: Service): boolean {
   return isAutomatic && isBeingUpdated(snapshot, service);
 }
 
+/** Whether the service has a previous spec to which a user may return. */
+export function canRollBack({ previousSpec, updateStatus }: Service): boolean {
+  return previousSpec !== undefined && updateStatus?.leavesUnrunVersion !== true;
+}
+
 /** Exchanges the spec and the previous spec. */
 export function rollBackService(tx: Transaction, update: Omit<ServiceUpdate, "spec">): void {
   const service = findService(tx, update.reference);
   checkSequence({ ...service, specWrittenIn: lastEditOf(service) }, update.version);
   if (service.previousSpec === undefined) {
     throw rpcError("FailedPrecondition", `service ${service.id} does not have a previous spec`);
+  }
+  if (!canRollBack(service)) {
+    throw rpcError(
+      "FailedPrecondition",
+      `the previous version of ${service.spec.name} has never run, and a rollback has left it. To try it again, deploy it`,
+    );
   }
   // Throws if a network of the previous spec was removed.
   const spec = withNetworkIDs(tx, restoredSpec(service.spec, service.previousSpec));
@@ -143,6 +154,7 @@ export function rollBackService(tx: Transaction, update: Omit<ServiceUpdate, "sp
       state: "rollback_started",
       startedAt: update.now,
       message: "manually requested rollback",
+      ...(hasNeverRun(tx, service, update.now) && { leavesUnrunVersion: true }),
     },
   );
   tx.put("service", rolledBack);

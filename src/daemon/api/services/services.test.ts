@@ -282,7 +282,7 @@ describe("services", () => {
     assert.equal(service()?.updateStatus?.state, "updating");
     assert.equal(service()?.specVersion.index, version);
     await write("c", 6);
-    assert.deepEqual(before(), ["b", 5]);
+    assert.deepEqual(before(), ["a", 5], "b has never run");
     assert.notEqual(service()?.specVersion.index, version);
   });
 

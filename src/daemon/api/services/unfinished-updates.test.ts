@@ -257,3 +257,29 @@ test("a rollback does not bring back a hold that was lifted during the update", 
   await it.update({ labels: {} });
   assert.equal(it.shown(), "rollback_completed: v1 v1 v1");
 });
+
+const NOWHERE = { constraints: ["node.id==none"] };
+
+test("a rollback skips a version that has never run", async () => {
+  await using it = await web({}, replicas(1));
+  const { taskTemplate } = it.service().spec;
+  await it.update({
+    taskTemplate: { ...taskTemplate, containerSpec: { image: "unplaced" }, placement: NOWHERE },
+  });
+  await it.update({ taskTemplate: { ...taskTemplate, containerSpec: { image: "v3" } } });
+  assert.equal(it.shown(), "completed: v3");
+  await it.rollBack();
+  assert.deepEqual([it.shown(), it.service().registryAuth], ["rollback_completed: v1", "for v1"]);
+});
+
+test("a second rollback returns to a version that has run, and to no other", async () => {
+  await using it = await web();
+  await it.deploy("v3");
+  await it.rollBack();
+  await it.rollBack();
+  assert.equal(it.shown(), "rollback_completed: v3 v3 v3");
+  await it.deploy("v2");
+  await it.rollBack();
+  await assert.rejects(it.rollBack(), /previous version of \S+ has never run/);
+  assert.equal(it.shown(), "rollback_completed: v3 v3 v3");
+});

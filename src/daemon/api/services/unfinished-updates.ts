@@ -2,7 +2,11 @@
 
 import { defined } from "../../../base/data/defined.ts";
 import { slotsOf } from "../../../manager/orchestrator/slots/slots.ts";
-import { worksEverywhere } from "../../../manager/orchestrator/updates/proof.ts";
+import {
+  isSteady,
+  recordedProofOf,
+  worksEverywhere,
+} from "../../../manager/orchestrator/updates/proof.ts";
 import { updateInProgress } from "../../../manager/orchestrator/updates/update-status.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
@@ -26,7 +30,8 @@ import { hasSamePorts, withCanary } from "./canary-writes.ts";
  * During an unfinished update, these rules apply instead:
  *
  * 1. A write that needs no other tasks continues the update. It also resumes a paused update, unless it only scales.
- * 2. An unproven version does not become the previous one if a rollback to it could do harm: see `isSkipped`.
+ * 2. A version that has never run does not become the previous one.
+ * 3. Neither does an unproven version, if a rollback to it could do harm: see `isSkipped`.
  */
 export function afterWrite(
   snapshot: Snapshot,
@@ -45,11 +50,24 @@ export function afterWrite(
   if (continues) return continued(before, written);
   if (!hasCanary && worksEverywhere(snapshot, before, Date.parse(now)))
     return withCanary(snapshot, before, written);
-  const target = isSkipped(before, written.spec) ? withPreviousOf(before, written) : written;
+  const skips = hasNeverRun(snapshot, before, now) || isSkipped(before, written.spec);
+  const target = skips ? withPreviousOf(before, written) : written;
   const service = withCanary(snapshot, before, target);
   // The version has to be judged even if all slots have it already, so that none is outdated.
   const hasTasks = slotsOf(snapshot.tasksOfService(before.id)).length > 0;
   return hasTasks && !hasCanary ? { ...service, updateStatus: updateInProgress(now) } : service;
+}
+
+/** Whether an unfinished update has brought a version of which no task works, or has worked. One that ignores failures judges no version. */
+export function hasNeverRun(snapshot: Snapshot, service: Service, now: string): boolean {
+  const isOpen = service.updateStatus?.state === "paused" || isBeingUpdated(snapshot, service);
+  if (isJob(service.spec) || !isOpen || service.spec.updateConfig?.failureAction === "continue")
+    return false;
+  const hasRun = (task: Task) =>
+    !isTaskDirty(service, task, snapshot.get("node", task.nodeID ?? "")) &&
+    (isSteady(service, task, Date.parse(now)) ||
+      recordedProofOf(service, [task])?.kind === "passed");
+  return !snapshot.tasksOfService(service.id).some(hasRun);
 }
 
 /**

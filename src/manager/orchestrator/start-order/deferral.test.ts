@@ -176,7 +176,12 @@ test("a failed job holds an update, and not its rollback", async () => {
   await setImage(cluster, "app", "v3");
   await cluster.rollBack("app");
   await cluster.settle();
-  assert.deepEqual(images(cluster, "app"), ["v2"]);
+  const { spec, updateStatus } = cluster.store.view().get("service", "app") ?? assert.fail();
+  // v2 has never run, and its migration has failed.
+  assert.deepEqual(
+    [spec.taskTemplate.containerSpec.image, updateStatus?.state, images(cluster, "app")],
+    ["v1", "rollback_completed", ["v1"]],
+  );
 });
 
 for (const mode of [{ replicated: { replicas: 2 } }, { global: {} }]) {

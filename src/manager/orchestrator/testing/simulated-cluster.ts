@@ -7,6 +7,7 @@ import type { Startable } from "../../../base/lifecycle.ts";
 import { silentLogger } from "../../../base/logger.ts";
 import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import {
+  canRollBack,
   rollBackService,
   type ServiceUpdate,
   updateService,
@@ -182,7 +183,7 @@ export class SimulatedCluster {
   async rollBack(id: string): Promise<void> {
     await this.store.update((tx) => {
       const service = tx.get("service", id) ?? assert.fail(`no service ${id}`);
-      if (service.previousSpec !== undefined) rollBackService(tx, this.#requestFor(service));
+      if (canRollBack(service)) rollBackService(tx, this.#requestFor(service));
     });
   }
 

@@ -270,6 +270,8 @@ export const updateStatus = struct("swarm.UpdateStatus", {
   awaitedTask: hidden<TaskID>(),
   /** The version and the error of the task that began the rollback. The rollback may remove that task with its slot. */
   failure: hidden<{ readonly specVersion: number; readonly error: string }>(),
+  /** A user's rollback has left a version that has never run. That one is the previous spec, and no way back. */
+  leavesUnrunVersion: hidden<true>(),
 });
 export type UpdateStatus = Decoded<typeof updateStatus>;
 
