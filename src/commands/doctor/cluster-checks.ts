@@ -6,7 +6,6 @@ import { SKEW_MS_MAX } from "../../manager/dispatcher/nodes/network-messages.ts"
 import { hiddenRoutes, hiddenRouteText } from "../../shared/cluster/networks/hidden-routes.ts";
 import { subnetsOverlap } from "../../shared/cluster/networks/subnet-overlap.ts";
 import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
-import { riskText, STAY_ADVICE } from "../../shared/cluster/volumes/local-volumes.ts";
 import { CLOSED_PORTS } from "../../shared/mesh/gossip-report.ts";
 import { LINK, TABLE, vxlanOverhead } from "../../shared/mesh/kernel-names.ts";
 import { encryptionFindings, withoutExplainedPeers } from "./encryption-checks.ts";
@@ -31,7 +30,6 @@ export function clusterFindings(facts: HostFacts): Finding[] {
     ...facts.managers.flatMap(manager),
     ...facts.nodes.filter(({ message }) => !isOwnWarning(message, facts)).flatMap(node),
     ...severalManagers(facts),
-    ...volumes(facts),
     ...overlays(facts),
     ...(facts.exposure ? [warn("encryption", facts.exposure.problem, facts.exposure.fix)] : []),
     ...(facts.gossip === undefined
@@ -41,17 +39,6 @@ export function clusterFindings(facts: HostFacts): Finding[] {
       ? noMesh(facts)
       : mesh(withoutExplainedPeers(facts.mesh, facts.encryption), facts)),
     ...encryptionFindings(facts),
-  ];
-}
-
-function volumes({ servicesAtRisk = [] }: HostFacts): Finding[] {
-  if (servicesAtRisk.length === 0) return [];
-  return [
-    warn(
-      "volumes",
-      riskText(servicesAtRisk),
-      `${STAY_ADVICE}. The policy 'leave' accepts the risk`,
-    ),
   ];
 }
 

@@ -169,8 +169,6 @@ export interface HostFacts {
   readonly isEtcdNamed: boolean;
   /** The cluster's nodes, on a manager. */
   readonly nodes: readonly NodeFacts[];
-  /** On a manager: the services with local volumes, while the cluster has no policy for them. */
-  readonly servicesAtRisk?: readonly string[];
   /** On a manager: the networks that are unencrypted between public addresses, and the steps that encrypt them. */
   readonly exposure?: { readonly problem: string; readonly fix: string } | undefined;
   readonly mesh: MeshFacts | undefined;

@@ -7,15 +7,7 @@ import { hostOf } from "../../base/net/host-port.ts";
 import { withoutRpcWords } from "../../base/text/rpc-words.ts";
 import type { OverlaySubnet } from "../../shared/cluster/networks/hidden-routes.ts";
 import { decodeNetworks } from "../../shared/docker/engine-objects.ts";
-import {
-  decoder,
-  flag,
-  list,
-  object,
-  optionalText,
-  text,
-  texts,
-} from "../../shared/docker/fields.ts";
+import { decoder, flag, list, object, optionalText, text } from "../../shared/docker/fields.ts";
 import { decodeNodes } from "../../shared/docker/swarm-objects.ts";
 import type { GossipFacts, MemberFacts, NodeFacts } from "./facts.ts";
 
@@ -52,12 +44,6 @@ export async function readMember(ask: AskDaemon): Promise<MemberFacts | undefine
     address: swarm.NodeAddr,
     managers: swarm.RemoteManagers.flatMap(({ Addr }) => Addr ?? []),
   };
-}
-
-const decodePolicy = decoder(object({ AtRisk: texts }));
-
-export async function readServicesAtRisk(ask: AskDaemon): Promise<readonly string[]> {
-  return decodePolicy((await answerOf(ask, "/weft/volumes/policy")) ?? {}).AtRisk;
 }
 
 /** Without the ingress network. Unlike the other calls, this one needs the Engine. */

@@ -39,7 +39,6 @@ import {
   readMember,
   readNodes,
   readOverlaySubnets,
-  readServicesAtRisk,
 } from "./probe-daemon.ts";
 import { probeEncryption, readExposure } from "./probe-encryption.ts";
 import { probeKernel } from "./probe-kernel.ts";
@@ -113,7 +112,6 @@ export async function probeHost({ engineSocket, askDaemon, etcd }: ProbeInit): P
     nodes,
     overlaySubnets: member?.state === "active" ? await readOverlaySubnets(askDaemon) : [],
     exposure: member?.isManager === true ? await readExposure(askDaemon) : undefined,
-    servicesAtRisk: member?.isManager === true ? await readServicesAtRisk(askDaemon) : [],
     proxy: await probeProxy(isRoot, closedInIptables),
     etcdProblem: await etcdProblem(etcd),
     isEtcdNamed: etcd !== undefined,

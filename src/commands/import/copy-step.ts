@@ -7,10 +7,8 @@ import { ConflictError, InvalidParameterError } from "../../base/errors.ts";
 import { hostOf } from "../../base/net/host-port.ts";
 import { expectedNodeLabel } from "../../manager/store/records/expected-nodes.ts";
 import type { EngineClient } from "../../node/engine/docker/engine-client.ts";
-import { STAY_ADVICE } from "../../shared/cluster/volumes/local-volumes.ts";
 import { decodeSwarm, type SwarmSecret } from "../../shared/docker/swarm-objects.ts";
 import { COPIED_LABEL } from "./copied-mark.ts";
-import { localVolumes } from "./copied-service.ts";
 import { applyEncryption, encryptionStep, readEncrypted } from "./copy-encryption.ts";
 import {
   type CopyRow,
@@ -86,7 +84,6 @@ export async function copyStep(
     await expectNodes(weft, swarm);
     if (options["advertise-addr"] !== undefined) await labelFirstNode(weft, swarm);
     printRegistries(swarm, context.print);
-    printVolumePolicy(swarm, context.print);
     if (refused.length > 0) {
       context.print(`${refused.length} not made: ${refused.map(({ name }) => name).join(", ")}`);
     } else if (options.only.length === 0 && "client" in source) {
@@ -240,7 +237,6 @@ function printPlan(
   });
   print(`Move the hosts in this order: ${hosts.join(", ")}`);
   printRegistries(swarm, print);
-  printVolumePolicy(swarm, print);
   const refused = plan.filter(({ action }) => action === "refuse").length;
   print(`Nothing was made.${refused === 0 ? "" : ` ${refused} cannot be made.`}`);
   return refused === 0 ? 0 : 1;
@@ -260,9 +256,4 @@ function lineOf({ kind, name, action, notes }: CopyRow, isDone: boolean): string
     action
   ];
   return `${kind.padEnd(9)}${name.padEnd(24)} ${[verb, notes.join("; ")].filter(Boolean).join(" ")}`.trimEnd();
-}
-
-function printVolumePolicy({ services }: SwarmSnapshot, print: (line: string) => void): void {
-  if (services.some((service) => localVolumes(service).length > 0))
-    print(`After the move, ${STAY_ADVICE}.`);
 }

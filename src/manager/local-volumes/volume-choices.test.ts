@@ -10,6 +10,7 @@ import {
   DATA,
   database,
   deploy,
+  leavingCluster,
   listVolumes,
   READ_ONLY,
   remove,
@@ -204,7 +205,7 @@ test("a new replica does not take the copy of a waiting one whose slot exceeds t
 });
 
 test("a job's run without its own volume is reported, and the next one returns", async () => {
-  await using cluster = await SimulatedCluster.of(["n1", "n2"]);
+  await using cluster = await leavingCluster(["n1", "n2"]);
   const mode = { replicatedJob: { maxConcurrent: 1, totalCompletions: 1 } };
   await deploy(cluster, "cron", { mode });
   const runAgain = async () => {

@@ -12,6 +12,7 @@ import { nextChore } from "./operations/chores.ts";
 import { OPERATIONS } from "./operations/index.ts";
 import type { Operation } from "./operations/operation.ts";
 import { createService } from "./operations/services.ts";
+import { choosePolicy } from "./operations/volume-policy.ts";
 import { OVERLAP_ROUNDS } from "./overlaps.ts";
 import { attempt, ROUNDS } from "./rounds.ts";
 import { chooseSize, formCluster, type Size } from "./setup.ts";
@@ -53,6 +54,8 @@ export function runSeed(init: SimulationInit): Promise<Outcome> {
       !init.keepsRoles || !ROLE_OPERATIONS.includes(operation);
     const kinds = [...ROUNDS, ...OVERLAP_ROUNDS, ...(init.keepsRoles ? [] : MANAGER_ROUNDS)];
     const repertoire = { operations: some(OPERATIONS).filter(isAllowed), faults: some(FAULTS) };
+    // An operation returns to `stay` later.
+    if (chance(random, 0.5)) await attempt(cluster, () => choosePolicy(cluster, random, "leave"));
     for (let left = between(random, 1, 4); left > 0; left--)
       await attempt(cluster, () => createService(cluster, random));
     await converge();

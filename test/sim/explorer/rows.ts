@@ -71,7 +71,7 @@ export class Rows {
   }
 
   get #stays(): boolean {
-    return this.#cluster.store.view().list("cluster")[0]?.volumePolicy === "stay";
+    return this.#cluster.store.view().list("cluster")[0]?.volumePolicy !== "leave";
   }
 
   /** `weft volume ls` names such a copy, and no task starts on it. */

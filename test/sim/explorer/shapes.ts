@@ -11,7 +11,7 @@ export interface Shape {
   readonly history?: Sequence;
   /** All tasks begin on the first node. */
   readonly isPiled?: true;
-  readonly volumePolicy?: "stay";
+  readonly volumePolicy?: "leave";
 }
 
 export const SERVICE_NAME = "app";
@@ -81,8 +81,8 @@ export const SHAPES: Readonly<Record<string, Shape>> = {
     spec: service(1, { labels: { "weft.scale.max": "3", "weft.scale.cpu": "0.5" } }),
     events: [...ANY, "up", "load"],
   },
-  database: { spec: service(1, WITH_DATA), events: DATABASE },
-  stayingDatabase: { spec: service(1, WITH_DATA), events: DATABASE, volumePolicy: "stay" },
+  database: { spec: service(1, WITH_DATA), events: DATABASE, volumePolicy: "leave" },
+  stayingDatabase: { spec: service(1, WITH_DATA), events: DATABASE },
   job: {
     spec: service(
       { replicatedJob: {} },

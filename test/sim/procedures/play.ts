@@ -15,7 +15,7 @@ const SETTLE_MS = 45_000;
 export function play({ type, needs }: Procedure, policy: VolumePolicy): Promise<Outcome> {
   return simulate({ seed: 1, size: { nodes: 3, managers: 1 }, checks: [] }, async (stage) => {
     const operator = new Operator(stage);
-    await operator.ask("POST", `/weft/volumes/policy?name=${policy}`);
+    if (policy === "leave") await operator.ask("POST", "/weft/volumes/policy?name=leave");
     await operator.wait();
     void operator.keepWriting();
     if (needs === undefined) await type(operator);

@@ -56,7 +56,7 @@ export const COMMANDS: Actions = {
 };
 
 export async function choosePolicy(site: Site): Promise<void> {
-  await site.ask("POST", `/weft/volumes/policy?name=${site.setting.policy}`);
+  if (site.setting.policy === "leave") await site.ask("POST", "/weft/volumes/policy?name=leave");
 }
 
 async function moveTo(site: Site, target: SiteHost): Promise<void> {

@@ -8,7 +8,6 @@ import type {
   WhyService,
 } from "../../../daemon/api/weft/reports/why-answer.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
-import { riskText, STAY_ADVICE } from "../../../shared/cluster/volumes/local-volumes.ts";
 
 export const EXIT = { well: 0, wrong: 1, unknown: 3, underWay: 4 } as const;
 
@@ -64,7 +63,6 @@ export function describeCluster({ Services, Nodes, Remarks = [] }: WhyAnswer): r
   const services = `${well} ${shown.length === 0 ? "" : "other "}service${well === 1 ? "" : "s"}`;
   const notes = [
     ...describeHolds(Services),
-    ...describeRisks(Services),
     ...Remarks.map(remarkLine),
     ...describeAdvised(Services),
   ];
@@ -83,11 +81,6 @@ function describeHolds(services: readonly WhyService[]): readonly string[] {
 function describeAdvised(services: readonly WhyService[]): readonly string[] {
   const names = services.filter(({ Advice }) => Advice).map(({ Name }) => Name);
   return names.length === 0 ? [] : [`'weft why NAME' has remarks on: ${shortList(names)}`];
-}
-
-function describeRisks(services: readonly WhyService[]): readonly string[] {
-  const names = services.filter(({ IsDataAtRisk }) => IsDataAtRisk).map(({ Name }) => Name);
-  return names.length === 0 ? [] : [`Remark: ${riskText(names)}: ${STAY_ADVICE}`];
 }
 
 /** The lines begin with an empty one. */

@@ -51,13 +51,8 @@ function rowOf({
   return [Name, node, some(Users) || "-", notes.join("; ")];
 }
 
-export function describePolicy({ Policy, IsChosen, AtRisk }: VolumePolicyAnswer): string[] {
-  if (Policy === "stay") return ["stay: a task waits for the node with its data"];
-  return [
-    "leave: a task starts without its data if that node cannot take it",
-    ...(IsChosen
-      ? []
-      : ["This is the default. To keep tasks with their data, run 'weft volume policy stay'."]),
-    ...(AtRisk.length === 0 ? [] : [`Services at risk: ${AtRisk.join(", ")}`]),
-  ];
+export function describePolicy({ Policy }: VolumePolicyAnswer): string[] {
+  return Policy === "stay"
+    ? ["stay: a task waits for the node with its data"]
+    : ["leave: a task starts without its data if that node cannot take it"];
 }

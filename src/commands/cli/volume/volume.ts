@@ -48,16 +48,16 @@ export const volumeCommand: Command = {
     forget: { options: ["host", "format"], refuses },
   },
   description: [
-    "Lists each node's named local volumes, with the tasks that use them and the replicas that have their data there. Run it on a manager.",
-    "'weft volume policy stay' lets tasks wait for the node with their data. With 'leave' they start elsewhere without it, as in Docker Swarm. A service's own labels win. Without a value, the command shows the policy.",
-    "'weft volume move VOLUME NODE' copies the data while its tasks run, stops them for a last copy, and starts them on that node. 'weft volume move --from NODE [TARGET]' moves all volumes that tasks follow there. The old copies stay.",
+    "Lists each node's named local volumes and written bind mounts, with the tasks that use them and the replicas that have their data there. Run it on a manager.",
+    "Under the default policy 'stay', tasks wait for the node with their data. After 'weft volume policy leave' they start elsewhere without it, as in Docker Swarm. A service's own labels win. Without a value, the command shows the policy.",
+    "'weft volume move VOLUME NODE' copies the data while its tasks run, stops them for a last copy, and starts them on that node. 'weft volume move --from NODE [TARGET]' moves all volumes that tasks follow there. The old copies stay. It copies no bind mount, and fails if one has data.",
     "'weft volume return VOLUME NODE' continues with that node's copy, and restarts its tasks there. Other replicas stay.",
     "'weft volume forget VOLUME NODE' gives up that node's copy as a replica's data, and ends the warning about it. It deletes no file. A task that waits for that copy then starts without it. For a bind mount, VOLUME is its path on the node.",
   ],
   options: OPTIONS,
   examples: [
     "weft volume ls",
-    "weft volume policy stay",
+    "weft volume policy",
     "weft volume move shop_data n3",
     "weft volume move --from n2",
     "weft volume return shop_data n2",
@@ -78,7 +78,7 @@ export const volumeCommand: Command = {
     if (verb === "policy") return print(await askPolicy(options, rest), describePolicy);
     if (verb === "forget" || verb === "return") {
       const { Message } = await choose(options, verb, rest);
-      if (Message !== undefined && format !== "json") process.stdout.write(`${Message}\n\n`);
+      if (format !== "json") process.stdout.write(`${Message}\n\n`);
     } else if (!["ls", "list"].includes(verb) || rest.length > 0) {
       const docker = dockerLine("volume", operands);
       throw new UsageError(

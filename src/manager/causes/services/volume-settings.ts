@@ -1,10 +1,8 @@
 /** Settings of a service that put the data of its volumes at risk, or have no effect. */
 import { command } from "../../../base/text/shell-command.ts";
 import { isJob, isTaskStateAtLeast, type Service } from "../../../shared/cluster/objects.ts";
-import { riskText, STAY_ADVICE } from "../../../shared/cluster/volumes/local-volumes.ts";
 import { replicaDataRemarks } from "../../../shared/cluster/volumes/replica-data.ts";
 import { twoWriterWarnings } from "../../../shared/cluster/volumes/two-writers.ts";
-import { isAtRisk } from "../../local-volumes/volume-policy.ts";
 import { type Cause, cause } from "../cause.ts";
 import { merged, nodeOf, type Subject } from "../subject.ts";
 import { nodeName } from "../words.ts";
@@ -14,7 +12,6 @@ export function volumeSettingCauses(subject: Subject): readonly Cause[] {
     ...unprintedWarnings(subject.service),
     ...otherOptionCauses(subject),
     ...imageVolumeRemarks(subject),
-    ...riskRemarks(subject),
   ];
 }
 
@@ -59,10 +56,4 @@ function imageVolumeRemarks({ service, running }: Subject): readonly Cause[] {
       fix: "To keep that data, save it with a dump or 'docker cp' first. Then mount a named volume at exactly this path, and restore the data there.",
     };
   });
-}
-
-function riskRemarks({ snapshot, service }: Subject): readonly Cause[] {
-  if (!isAtRisk(snapshot, service)) return [];
-  const problem = `${riskText([service.spec.name])}: ${STAY_ADVICE}`;
-  return [cause({ kind: "volume", severity: "warning", problem, fix: "", harm: "none" })];
 }

@@ -1,10 +1,12 @@
 /** Tasks that leave a live node, and what their clients notice. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { DockerNodeState, Task } from "../../../shared/cluster/objects.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { makeNetwork, makePort } from "../../../shared/cluster/testing/factories.ts";
 import { SimulatedCluster } from "../testing/simulated-cluster.ts";
+import { leavingCluster } from "../testing/volume-clusters.ts";
 import { HANDOVER_MS_MAX, PULL_MS_MAX } from "./drain-handover.ts";
 
 const PUBLISHED = { id: "s", replicas: 1, ports: [makePort()] };
@@ -180,7 +182,7 @@ for (const [what, init] of [
   ],
 ] as const) {
   test(`a task that ${what} stops before its successor starts`, async () => {
-    await using cluster = await SimulatedCluster.of(["n1", "n2"]);
+    await using cluster = await leavingCluster(["n1", "n2"]);
     await cluster.createService({ ...PUBLISHED, ...init } as typeof PUBLISHED);
     const home = cluster.running("s")[0]?.nodeID ?? "";
     const fewest = watchFewest(cluster);

@@ -1,10 +1,12 @@
 /** Tasks with data, whose node goes away. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Mount, ServiceSpec, Task } from "../../../shared/cluster/objects.ts";
 import { STATUS_MESSAGES } from "../../../shared/cluster/stored-texts.ts";
 import { hasEnded } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { SimulatedCluster } from "../testing/simulated-cluster.ts";
+import { leavingCluster } from "../testing/volume-clusters.ts";
 
 const WAIT_MS = 30_000;
 const DAY_MS = 86_400_000;
@@ -16,7 +18,7 @@ async function database(
   spec: Partial<ServiceSpec> = {},
   mounts: readonly Mount[] = [VOLUME],
 ): Promise<SimulatedCluster> {
-  const cluster = await SimulatedCluster.of(["n1", "n2"]);
+  const cluster = await leavingCluster(["n1", "n2"]);
   await cluster.changeNode("n2", { availability: "pause" });
   await cluster.createService({ id: "db", spec, task: { containerSpec: { image: "v1", mounts } } });
   const placement = { constraints: ["node.id==n1"] };
@@ -389,7 +391,7 @@ test("a node without its daemon keeps its tasks until they do not answer, and ge
 });
 
 test("a task that a node without its daemon has not started moves", async () => {
-  await using cluster = await SimulatedCluster.of(["n1", "n2"]);
+  await using cluster = await leavingCluster(["n1", "n2"]);
   cluster.slow.add("n1");
   await cluster.createService({ id: "db", replicas: 2 });
   await unattend(cluster);
@@ -419,7 +421,7 @@ test("an update replaces tasks without data on a node without its daemon", async
 });
 
 test("an update of a global service passes a node whose daemon goes away meanwhile", async () => {
-  await using cluster = await SimulatedCluster.of(["n1", "n2"]);
+  await using cluster = await leavingCluster(["n1", "n2"]);
   await cluster.createService({ id: "db", global: true, task: { containerSpec: { image: "v1" } } });
   const images = () => cluster.running("db").map(({ spec }) => spec.containerSpec.image);
   await cluster.changeNode("n1", { state: "unknown" });

@@ -10,13 +10,13 @@ export const DATA: Mount = { type: "volume", source: "data", target: "/data" };
 export const READ_ONLY: Mount = { ...DATA, readOnly: true };
 export const STAY = { "weft.volumes": "stay" };
 
-/** The service `db` runs on n1. Other tasks are there too, so the scheduler prefers the other nodes. */
+/** The service `db` runs on n1, under the policy `leave`. Other tasks are there too, so the scheduler prefers the other nodes. */
 export async function database(
   spec: Partial<ServiceSpec> = {},
   mounts: readonly Mount[] = [DATA],
   nodes: readonly string[] = ["n1", "n2"],
 ): Promise<SimulatedCluster> {
-  const cluster = await SimulatedCluster.of(nodes);
+  const cluster = await leavingCluster(nodes);
   await deploy(cluster, "db", spec, mounts);
   const placement = { constraints: ["node.id==n1"] };
   await cluster.createService({ id: "load", replicas: 5, task: { placement } });
@@ -110,13 +110,19 @@ async function createVolumes(
   });
 }
 
-/** A cluster with the policy `stay`, whose nodes list their volumes. */
+/** A cluster with the policy `leave`, in which tasks move as on Docker Swarm. */
+export async function leavingCluster(...args: Parameters<typeof SimulatedCluster.of>) {
+  const cluster = await SimulatedCluster.of(...args);
+  await setPolicy(cluster, "leave");
+  return cluster;
+}
+
+/** A cluster with the default policy, whose nodes list their volumes. */
 export async function stayingCluster(
   nodes: readonly string[],
   memoryVolumes?: readonly string[],
 ): Promise<SimulatedCluster> {
   const cluster = await SimulatedCluster.of(nodes);
-  await setPolicy(cluster, "stay");
   await createVolumes(cluster, memoryVolumes);
   return cluster;
 }

@@ -86,7 +86,7 @@ export const LABELS = {
     place: "service",
     ...oneOf("stay", "leave"),
     default: undefined,
-    defaultText: "the cluster's `weft volume policy`, else leave",
+    defaultText: "the cluster's `weft volume policy`, else stay",
     example: "stay",
     help: "if the node with a task's local volumes cannot take it: stay waits for that node, leave starts the task elsewhere without its data",
   }),

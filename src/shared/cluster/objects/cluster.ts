@@ -181,7 +181,7 @@ export interface Cluster extends ObjectMeta {
   };
   /** The latest rebalancing. It is no object of its own kind, because managers of 0.2.0 could not read one. */
   readonly rebalancing?: Rebalancing;
-  /** The default of the label `weft.volumes`. Absent until the operator has chosen. */
+  /** The default of the label `weft.volumes`. It is `stay` until the operator has chosen. */
   readonly volumePolicy?: VolumePolicy;
   readonly volumeMoves?: readonly VolumeMove[];
   readonly unusableCopies?: readonly UnusableCopy[];

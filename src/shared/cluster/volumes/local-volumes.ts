@@ -196,10 +196,3 @@ export function useText(firstUse: string | undefined, lastUse: string | undefine
   if (lastUse === undefined) return firstUse === undefined ? "" : `since ${at(firstUse)}`;
   return firstUse === undefined ? `until ${at(lastUse)}` : `from ${at(firstUse)} to ${at(lastUse)}`;
 }
-
-export const STAY_ADVICE = "run 'weft volume policy stay', so that tasks wait for their data";
-
-/** For the services of a cluster that has not chosen its policy. */
-export function riskText(services: readonly string[]): string {
-  return `a drain or a node's failure can start ${services.join(", ")} on an empty volume`;
-}

@@ -6,7 +6,7 @@ import type { Program } from "../edges/programs.ts";
 import { victim } from "../faults/fault.ts";
 import type { SimNode } from "../node.ts";
 import { type Kind, kindOf } from "../operations/specs.ts";
-import { hasChosenStay } from "../operations/volume-policy.ts";
+import { hasStay } from "../operations/volume-policy.ts";
 import { pick } from "../world/chance.ts";
 import { Violation } from "./check.ts";
 
@@ -38,7 +38,7 @@ export async function killHost(cluster: Cluster, node: SimNode): Promise<void> {
   // The first node is the only one that always takes tasks.
   if (hasLeader && node !== cluster.nodes[0]) {
     requireReplaced(cluster, programs, "web", REPLACED_MS);
-    if (!hasChosenStay(cluster) && lost.some(({ service }) => kindOf(service) === "files")) {
+    if (!hasStay(cluster) && lost.some(({ service }) => kindOf(service) === "files")) {
       await cluster.world.sleep(REPLACED_WITH_MOUNT_MS - REPLACED_MS);
       requireReplaced(cluster, programs, "files", REPLACED_WITH_MOUNT_MS);
     }

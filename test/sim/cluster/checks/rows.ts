@@ -90,7 +90,7 @@ export function keptRows(cluster: Cluster): Check {
     rows.add(row);
     const stays =
       (task.serviceAnnotations.labels["weft.volumes"] ??
-        objects.list("cluster")[0]?.volumePolicy) === "stay";
+        objects.list("cluster")[0]?.volumePolicy) !== "leave";
     for (const each of rows)
       if (each.slot === slot) Object.assign(each, { nodeID, isProtected: stays && isWhole });
     cluster.count("rows");

@@ -1,6 +1,7 @@
-/** `weft volume policy stay`. Until this operation, a cluster has the policy `leave`. */
+/** `weft volume policy`, and the waits that `stay` causes. */
+import { type Random } from "../../../../src/base/random.ts";
 import { meetsExpressions } from "../../../../src/shared/cluster/nodes/constraints.ts";
-import type { Service } from "../../../../src/shared/cluster/objects.ts";
+import { type Service, type VolumePolicy } from "../../../../src/shared/cluster/objects.ts";
 import { ledgerOf } from "../checks/rows.ts";
 import type { Cluster } from "../cluster.ts";
 import type { SimNode } from "../node.ts";
@@ -9,14 +10,16 @@ import { anyManager, type Operation } from "./operation.ts";
 export const CHOOSE_STAY: Operation = {
   name: "choose the volume policy stay",
   weight: 2,
-  async run(cluster, random) {
-    cluster.note("weft volume policy stay");
-    await cluster.ask(anyManager(cluster, random), "POST", "/weft/volumes/policy?name=stay");
-  },
+  run: (cluster, random) => choosePolicy(cluster, random, "stay"),
 };
 
-export function hasChosenStay({ objects }: Cluster): boolean {
-  return objects?.list("cluster")[0]?.volumePolicy === "stay";
+export async function choosePolicy(cluster: Cluster, random: Random, policy: VolumePolicy) {
+  cluster.note(`weft volume policy ${policy}`);
+  await cluster.ask(anyManager(cluster, random), "POST", `/weft/volumes/policy?name=${policy}`);
+}
+
+export function hasStay({ objects }: Cluster): boolean {
+  return objects?.list("cluster")[0]?.volumePolicy !== "leave";
 }
 
 /** Whether the service waits on purpose, because a drained node has its volume. */
@@ -25,7 +28,7 @@ export function awaitsDrainedNode(cluster: Cluster, { spec }: Service): boolean 
   const hasIt = (node: SimNode) =>
     cluster.objectOf(node)?.spec.availability === "drain" &&
     ledgerOf(cluster).isCurrent(volume, node);
-  return hasChosenStay(cluster) && cluster.nodes.some(hasIt);
+  return hasStay(cluster) && cluster.nodes.some(hasIt);
 }
 
 /** Whether the service waits on purpose, because its constraints exclude the node with its volume. An old task may continue there. */
@@ -41,5 +44,5 @@ export function awaitsExcludedNode(cluster: Cluster, { spec }: Service): boolean
       tasks.every(({ host }) => host === node.host)
     );
   };
-  return hasChosenStay(cluster) && cluster.nodes.some(isAwaited);
+  return hasStay(cluster) && cluster.nodes.some(isAwaited);
 }

@@ -33,8 +33,6 @@ export interface WhyService {
   readonly Deploy?: DeployState;
   /** Set if its last change is a rollback. */
   readonly Rollback?: "automatic" | "manual";
-  /** The service has a local volume, and neither it nor the cluster has chosen a policy. */
-  readonly IsDataAtRisk?: true;
 }
 
 export interface WhyNode {

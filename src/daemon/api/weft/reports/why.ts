@@ -15,7 +15,6 @@ import { rollbackOf } from "../../../../manager/causes/services/update-causes.ts
 import { exposureOf } from "../../../../manager/causes/traffic/encryption-causes.ts";
 import { subnetRemarks } from "../../../../manager/causes/traffic/subnet-causes.ts";
 import { namesOf, nodeName, slotName, someOf } from "../../../../manager/causes/words.ts";
-import { isAtRisk } from "../../../../manager/local-volumes/volume-policy.ts";
 import type { Snapshot } from "../../../../manager/store/store.ts";
 import { isTerminal, type Node } from "../../../../shared/cluster/objects.ts";
 import type { Answer, ApiCall } from "../../request/call.ts";
@@ -52,7 +51,7 @@ export function getWhy({ context, query }: ApiCall): Answer {
           Restarts: restarts,
           ...defined({ Scaling: scalingLines(service) }),
           Causes: causes.map(encode),
-          ...present({ Remarks: remarks, IsDataAtRisk: isAtRisk(snapshot, service) }),
+          ...present({ Remarks: remarks }),
           ...defined({
             Advice: advice.size > 0 ? Object.fromEntries(advice) : undefined,
             Rollback: rollbackOf(service),

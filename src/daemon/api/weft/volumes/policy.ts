@@ -1,7 +1,8 @@
 /** `/weft/volumes/policy`: the cluster's default of the label `weft.volumes`. */
 
 import { InvalidParameterError } from "../../../../base/errors.ts";
-import { chosenPolicy, isAtRisk } from "../../../../manager/local-volumes/volume-policy.ts";
+import { clusterPolicy } from "../../../../manager/local-volumes/volume-policy.ts";
+import { findCluster } from "../../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../../manager/store/store.ts";
 import { VOLUME_POLICIES } from "../../../../shared/cluster/objects.ts";
 import type { Answer, ApiCall } from "../../request/call.ts";
@@ -23,12 +24,10 @@ export async function postVolumePolicy({ context, query }: ApiCall): Promise<Ans
 }
 
 function answerOf(snapshot: Snapshot): Answer {
-  const chosen = chosenPolicy(snapshot);
-  const atRisk = snapshot.list("service").filter((service) => isAtRisk(snapshot, service));
   const body: VolumePolicyAnswer = {
-    Policy: chosen ?? "leave",
-    IsChosen: chosen !== undefined,
-    AtRisk: atRisk.map(({ spec }) => spec.name).sort(),
+    Policy: clusterPolicy(snapshot),
+    IsChosen: findCluster(snapshot)?.volumePolicy !== undefined,
+    AtRisk: [],
   };
   return { status: 200, body };
 }

@@ -33,15 +33,15 @@ export interface VolumesAnswer {
   readonly Unlisted: readonly string[];
 }
 
-/** The answer to `forget` and `return`. Absent from daemons of 0.7.0. */
+/** The answer to `forget` and `return`. */
 export interface VolumeChoiceAnswer {
   /** The command's confirmation, in whole sentences. */
-  readonly Message?: string;
+  readonly Message: string;
 }
 
 export interface VolumePolicyAnswer {
   readonly Policy: "stay" | "leave";
   readonly IsChosen: boolean;
-  /** Until the operator has chosen: the services that a drain would start on an empty volume. */
-  readonly AtRisk: readonly string[];
+  /** The command of a 0.8.0 manager reads this list. */
+  readonly AtRisk: readonly never[];
 }

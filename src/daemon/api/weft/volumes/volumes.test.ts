@@ -92,7 +92,7 @@ it("refuses an unknown policy", async () => {
     (await api.refusal(`/weft/volumes/policy?name=${name}`, POST)).join();
   assert.match(await set("keep"), /must be stay or leave/);
   assert.deepEqual(await api.get("/weft/volumes/policy"), {
-    Policy: "leave",
+    Policy: "stay",
     IsChosen: false,
     AtRisk: [],
   });
