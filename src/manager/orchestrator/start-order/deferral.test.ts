@@ -176,6 +176,7 @@ test("a failed job holds an update, and not its rollback", async () => {
   await setImage(cluster, "app", "v3");
   await cluster.rollBack("app");
   await cluster.settle();
+  await cluster.advance(10_000);
   const { spec, updateStatus } = cluster.store.view().get("service", "app") ?? assert.fail();
   // v2 has never run, and its migration has failed.
   assert.deepEqual(
