@@ -69,9 +69,13 @@ function portsOf({ endpointSpec }: ServiceSpec): string {
 }
 
 /** For the CLI, which otherwise waits without a word. */
-export function canaryWarnings(service: Service): readonly string[] {
+export function canaryWarnings(snapshot: Snapshot, service: Service): readonly string[] {
+  const { name, labels } = service.spec;
+  if (LABELS.canary.isSet(labels) && isDatabase(snapshot, service))
+    return [
+      `${name} is a database, which never runs twice. So its update has no canary: remove the label ${LABELS.canary.name}`,
+    ];
   if (canaryWaitOf(service) === undefined) return [];
-  const { name } = service.spec;
   return [
     `the update of ${name} waits after its canary: continue with ${command("weft", "promote", name)}, or go back with ${command("docker", "service", "rollback", name)}`,
   ];

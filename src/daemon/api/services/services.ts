@@ -6,6 +6,7 @@ import { systemRandom } from "../../../base/random.ts";
 import { dataWarnings } from "../../../manager/causes/tasks/volume-causes.ts";
 import { traefikCauses } from "../../../manager/causes/traefik/traefik-causes.ts";
 import { balanceWarnings } from "../../../manager/causes/traffic/balance-causes.ts";
+import { isDatabase } from "../../../manager/orchestrator/placement/databases.ts";
 import { findService } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import { withStoredLabels } from "../../../shared/cluster/labels/label-copies.ts";
@@ -106,6 +107,7 @@ export async function postService(call: ApiCall): Promise<Answer> {
   });
   const warnings = [
     ...(warningsOf(given, nodes) ?? []),
+    ...orderWarnings(given),
     ...replicaDataRemarks(store.view().get("service", id)?.spec ?? given),
     ...traefikWarnings(store.view(), id),
   ];
@@ -144,7 +146,7 @@ export async function postServiceUpdate(call: ApiCall): Promise<Answer> {
       warnings: [
         ...kept.warnings,
         ...replacementWarnings(tx, before, service.spec),
-        ...canaryWarnings(service),
+        ...canaryWarnings(tx, service),
         ...holdWarnings(service.spec, before.spec),
         ...replicaDataRemarks(service.spec, before.spec),
       ],
@@ -153,6 +155,7 @@ export async function postServiceUpdate(call: ApiCall): Promise<Answer> {
   const snapshot = store.view();
   const warnings = [
     ...(warningsOf(spec, snapshot.list("node")) ?? []),
+    ...(isDatabase(snapshot, ofUpdate.service) ? [] : orderWarnings(spec)),
     ...ofUpdate.warnings,
     ...replicaWarnings(spec, ofUpdate.service.spec),
     ...dataWarnings(snapshot, ofUpdate.service),
@@ -227,11 +230,14 @@ function warningsOf(spec: ServiceSpec, nodes: readonly Node[]): readonly string[
     ...(spec.taskTemplate.networks ?? []).flatMap(({ driverOpts }) =>
       interfaceNameWarnings(driverOpts),
     ),
-    ...twoWriterWarnings(spec).map(({ problem, fix }) => `${problem}. ${fix}`),
     ...oldEngineWarnings(spec, nodes),
     ...(lacksMemoryLimit(spec) ? [NO_MEMORY_LIMIT] : []),
   ];
   return warnings.length === 0 ? undefined : warnings;
+}
+
+function orderWarnings(spec: ServiceSpec): readonly string[] {
+  return twoWriterWarnings(spec).map(({ problem, fix }) => `${problem}. ${fix}`);
 }
 
 function traefikWarnings(snapshot: Snapshot, serviceID: string): readonly string[] {

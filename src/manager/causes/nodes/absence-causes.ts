@@ -7,6 +7,7 @@ import { isJob, type Node, type Service, type Task } from "../../../shared/clust
 import {
   awaitsNode,
   failoverOf,
+  holdsSharedFiles,
   isJobOutcomeUnknown,
   keepsData,
   makesHome,
@@ -34,6 +35,8 @@ export function absenceCauses({ snapshot, service, slots, running }: Subject): r
     tasks.flatMap((task) => {
       const node = nodeOf(snapshot, task);
       if (node === undefined || presenceOf(task, node) !== "absent") return [];
+      // `database-causes.ts` has that wait.
+      if (task.slot !== undefined && holdsSharedFiles(task, node)) return [];
       const isMissed = awaitsNode(task, node) || isInPhase(task, "pending", "starting", "running");
       if (!isMissed || tasks.some((next) => awaitsData(snapshot, next))) return [];
       return [{ task, node, wait: waitOf(snapshot, task, node) }];

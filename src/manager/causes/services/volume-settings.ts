@@ -1,25 +1,28 @@
 /** Settings of a service that put the data of its volumes at risk, or have no effect. */
 import { command } from "../../../base/text/shell-command.ts";
-import { isJob, isTaskStateAtLeast, type Service } from "../../../shared/cluster/objects.ts";
+import { isJob, isTaskStateAtLeast } from "../../../shared/cluster/objects.ts";
 import { replicaDataRemarks } from "../../../shared/cluster/volumes/replica-data.ts";
 import { twoWriterWarnings } from "../../../shared/cluster/volumes/two-writers.ts";
+import { isDatabase } from "../../orchestrator/placement/databases.ts";
 import { type Cause, cause } from "../cause.ts";
 import { merged, nodeOf, type Subject } from "../subject.ts";
 import { nodeName } from "../words.ts";
 
 export function volumeSettingCauses(subject: Subject): readonly Cause[] {
   return [
-    ...unprintedWarnings(subject.service),
+    ...unprintedWarnings(subject),
     ...otherOptionCauses(subject),
     ...imageVolumeRemarks(subject),
   ];
 }
 
 /** `docker stack deploy` prints a service's warnings only when it updates it. Until then they are remarks. */
-function unprintedWarnings({ spec, previousSpec }: Service): readonly Cause[] {
+function unprintedWarnings({ snapshot, service }: Subject): readonly Cause[] {
+  const { spec, previousSpec } = service;
   if (previousSpec !== undefined) return [];
   const ofReplicas = replicaDataRemarks(spec).map((problem) => ({ problem, fix: "" }));
-  return [...twoWriterWarnings(spec), ...ofReplicas].map(({ problem, fix }) =>
+  const ofOrder = isDatabase(snapshot, service) ? [] : twoWriterWarnings(spec);
+  return [...ofOrder, ...ofReplicas].map(({ problem, fix }) =>
     cause({ kind: "volume", severity: "warning", harm: "none", problem, fix }),
   );
 }

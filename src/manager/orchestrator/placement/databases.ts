@@ -14,14 +14,19 @@ import {
   type TaskSpec,
 } from "../../../shared/cluster/objects.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
-import { isShared, isWritable } from "../../../shared/cluster/tasks/failover.ts";
+import { isShared } from "../../../shared/cluster/tasks/failover.ts";
 import { hasEnded, isWanted, phaseOf } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   followsVolumes,
   isSharedOn,
   sourceOf,
 } from "../../../shared/cluster/volumes/local-volumes.ts";
-import { canonicalSource, targetOf } from "../../../shared/cluster/volumes/twin-tasks.ts";
+import {
+  canonicalSource,
+  isReported,
+  targetOf,
+  writtenMountsOf,
+} from "../../../shared/cluster/volumes/twin-tasks.ts";
 import type { Snapshot } from "../../store/store.ts";
 import type { ServiceContext } from "../service-context.ts";
 import { changedTasks, slotKeyOf } from "../slots/slots.ts";
@@ -73,7 +78,7 @@ export function isOnSharedStorage(snapshot: Snapshot, task: Task, mount: Mount):
 
 /** The services that write a source of this spec, before templates are expanded. That includes the spec's own service. */
 export function servicesWriting(snapshot: Snapshot, spec: TaskSpec): readonly Service[] {
-  const found = lastingMountsOf(spec).flatMap(
+  const found = writtenMountsOf(spec).flatMap(
     (mount) => bySource(snapshot.list("service")).get(canonicalSource(mount)) ?? [],
   );
   return [...new Set(found.map(({ service }) => service))];
@@ -81,9 +86,7 @@ export function servicesWriting(snapshot: Snapshot, spec: TaskSpec): readonly Se
 
 /** The tasks that have not ended know best. Without their reports, the service's record outlasts them. */
 function declaredMountsOf(snapshot: Snapshot, service: Service): readonly string[] {
-  const reported = snapshot
-    .tasksOfService(service.id)
-    .filter(({ status }) => status.findings?.declaredMounts);
+  const reported = snapshot.tasksOfService(service.id).filter(isReported);
   const current = reported.filter((task) => !hasEnded(task));
   if (current.length === 0 && service.declaredMounts !== undefined) return service.declaredMounts;
   const targets = (current.length === 0 ? reported : current).flatMap(
@@ -101,7 +104,7 @@ function storageOf(snapshot: Snapshot, service: Service): Orchestration["databas
   const tasks = snapshot.tasksOfService(id).filter((task) => phaseOf(task) !== "history");
   const specs = new Set([spec.taskTemplate, ...tasks.map((task) => task.spec)]);
   const mounts = [...specs]
-    .flatMap(lastingMountsOf)
+    .flatMap(writtenMountsOf)
     .filter((mount) => declared.includes(targetOf(mount)));
   const others = [...new Set([...specs].flatMap((each) => servicesWriting(snapshot, each)))]
     .filter((other) => other.id !== id && !isJob(other.spec))
@@ -128,7 +131,7 @@ interface Write {
 
 function writesOf(tasks: readonly Task[], source: string): readonly Write[] {
   return tasks.flatMap((task) =>
-    lastingMountsOf(task.spec)
+    writtenMountsOf(task.spec)
       .filter((mount) => canonicalSource(mount) === source)
       .map((mount) => ({ task, mount })),
   );
@@ -149,21 +152,15 @@ function meet(own: readonly Write[], others: readonly Write[], isOnShare: boolea
   );
 }
 
-function nameOf(task: Task, mount: Mount): string {
+/** The mount's source for this task, in a form for comparisons. */
+export function nameOf(task: Task, mount: Mount): string {
   return canonicalSource({ ...mount, source: sourceOf(task, mount) });
-}
-
-/** The writable mounts whose files a successor gets. A damaged object may lack its spec or its container. */
-function lastingMountsOf(spec: TaskSpec | undefined): readonly Mount[] {
-  return (spec?.containerSpec?.mounts ?? []).filter(
-    (mount) => mount.source && isWritable(mount) && !/\.Task\.(ID|Name)/.test(mount.source),
-  );
 }
 
 const bySource = onceForEach((services: readonly Service[]) =>
   Map.groupBy(
     services.flatMap((service) =>
-      lastingMountsOf(service.spec?.taskTemplate).map((mount) => ({ mount, service })),
+      writtenMountsOf(service.spec?.taskTemplate).map((mount) => ({ mount, service })),
     ),
     ({ mount }) => canonicalSource(mount),
   ),

@@ -106,6 +106,8 @@ export function awaitsOtherReplica(context: SlotContext, last: Task): boolean {
   const { tasks, rules } = context;
   const [first, second] = lastServing(context);
   if (last !== first || last.networksAttachments.length === 0 || canRunTwice(last)) return false;
+  // The task on the global service's next node would write the same files.
+  if (last.slot === undefined && last.orchestration?.database === "shared") return false;
   if (second !== undefined) return true;
   const coming = tasks.filter(
     (task) => isWanted(task) && !rules.mustLeave(task) && mayGetNode(context, task),

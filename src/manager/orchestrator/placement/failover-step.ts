@@ -6,6 +6,7 @@ import { isOneShot } from "../../../shared/cluster/services/one-shot.ts";
 import {
   awaitsNode,
   failoverMsOf,
+  holdsSharedFiles,
   isJobOutcomeUnknown,
   makesHome,
   mayReclaimSlot,
@@ -134,6 +135,7 @@ function noteWait({ snapshot, nodes, deadlines }: ServiceContext, task: Task): T
     isUnused ||
     !awaitsNode(task, node) ||
     (!isJobOutcomeUnknown(task, node) &&
+      !holdsSharedFiles(task, node) &&
       !outlastsSuspicion(task, node) &&
       deadlines.hasLasted(nodeID, failoverMsOf(task, node)));
   if (!isWaitOver) return task;

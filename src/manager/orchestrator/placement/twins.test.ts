@@ -38,8 +38,8 @@ async function create(
   await cluster.advance(1_000);
 }
 
-/** What the nodes report about the image. A node of 0.7.0 reports nothing. */
-const IMAGES = { "a database's image": ["/data"], "another image": [], "an old node": undefined };
+/** What the nodes report about the image. */
+const IMAGES = { "a database's image": ["/data"], "another image": [] };
 
 async function renamed(
   ofNew?: Differences,
@@ -50,7 +50,7 @@ async function renamed(
   await cluster.store.update((tx) => tx.put("config", CONFIG));
   const targets = IMAGES[image];
   for (const name of [POSTGRES.image, ofNew?.container?.image])
-    if (name && targets) cluster.declaredMounts.set(name, targets);
+    if (name) cluster.declaredMounts.set(name, targets);
   await create(cluster, "old", ofOld);
   await create(cluster, "new", ofNew);
   return cluster;
@@ -127,7 +127,6 @@ const ports = [
 ] as const;
 const ALWAYS = Object.keys(IMAGES);
 const FOR_DATABASES = ["a database's image"];
-const UNLESS_KNOWN = [...FOR_DATABASES, "an old node"];
 
 const DIFFERENCES: readonly (readonly [string, Differences, waits: readonly string[]])[] = [
   ["another digest", { container: { image: "postgres:15@sha256:1" } }, ALWAYS],
@@ -146,14 +145,27 @@ const DIFFERENCES: readonly (readonly [string, Differences, waits: readonly stri
   ["the mode of a job", { spec: JOB }, ALWAYS],
   ["the policy leave", { spec: { labels: { "weft.volumes": "leave" } } }, ALWAYS],
   ["another variable", { container: { env: ["A=1"] } }, FOR_DATABASES],
-  ["another tag", { container: { image: "docker.io/library/postgres:16" } }, UNLESS_KNOWN],
+  ["another tag", { container: { image: "docker.io/library/postgres:16" } }, FOR_DATABASES],
   [
     "another config",
     { container: { configs: [{ configID: CONFIG.id, configName: "blog", file }] } },
-    UNLESS_KNOWN,
+    FOR_DATABASES,
   ],
-  ["another port", { spec: { endpointSpec: { mode: "vip", ports } } }, UNLESS_KNOWN],
-  ["another repository", { container: { image: "backup:15" } }, []],
+  ["another port", { spec: { endpointSpec: { mode: "vip", ports } } }, FOR_DATABASES],
+  ["another repository", { container: { image: "pgvector:15" } }, FOR_DATABASES],
+  ["options for the server", { container: { args: ["-c", "fsync=off"] } }, FOR_DATABASES],
+  [
+    "the server's name and options",
+    { container: { args: ["postgres", "-c", "fsync=off"] } },
+    FOR_DATABASES,
+  ],
+  [
+    "another repository's server",
+    { container: { image: "valkey/valkey", args: ["valkey-server", "--save", "60"] } },
+    FOR_DATABASES,
+  ],
+  ["another program with options", { container: { command: ["cron", "-f"] } }, []],
+  ["a subcommand", { container: { args: ["postgres", "worker"] } }, []],
   ["another command", { container: { args: ["worker"] } }, []],
   [
     "another subpath",
@@ -185,7 +197,7 @@ test("a twin waits for a directory of the host, and with the cluster's policy le
 
 test("a database's twin is not told to add a variable, because that would not start it", async () => {
   for (const [image, exit] of [
-    ["a database's image", /another command.*--label-add weft.failover.after=0 new/],
+    ["a database's image", /another program.*--label-add weft.failover.after=0 new/],
     ["another image", /--env-add WRITER=new new/],
   ] as const) {
     await using cluster = await renamed({}, {}, image);
@@ -245,4 +257,27 @@ test("a twin that has ended for good keeps no task waiting", async () => {
   await create(cluster, "new");
   await end(cluster, "old");
   assert.equal(await runningLater(cluster), "new");
+});
+
+for (const [order, images] of Object.entries({
+  after: ["app", "proxy"],
+  before: ["proxy", "app"],
+})) {
+  test(`a web server that is created ${order} its app shares the app's volume`, async () => {
+    await using cluster = await stayingCluster(["n1"]);
+    cluster.declaredMounts.set("app", ["/data"]);
+    await create(cluster, "old", { container: { image: images[0] ?? "" } });
+    await create(cluster, "new", { container: { image: images[1] ?? "" } });
+    assert.equal(await runningLater(cluster), "old new");
+  });
+}
+
+test("a twin waits while the older service pulls another repository's image", async () => {
+  await using cluster = await stayingCluster(["n1"]);
+  for (const image of ["redis", "valkey"]) cluster.declaredMounts.set(image, ["/data"]);
+  cluster.pulled.add("redis");
+  await create(cluster, "old", { container: { image: "redis" } });
+  await create(cluster, "new", { container: { image: "valkey" } });
+  cluster.pulled.clear();
+  assert.equal(await runningLater(cluster), "old");
 });

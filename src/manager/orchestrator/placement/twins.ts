@@ -1,6 +1,5 @@
-/** Keeps a task waiting while its twin (`twin-tasks.ts`) writes the same files on its node. Pure. */
+/** Keeps a task waiting while its twin (`twin-tasks.ts`) writes the same files. Pure. */
 
-import { onceForEach } from "../../../base/data/memo.ts";
 import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
 import {
   isTaskStateAtLeast,
@@ -9,10 +8,17 @@ import {
   type Task,
   type TaskSpec,
 } from "../../../shared/cluster/objects.ts";
-import { hasEnded, isInPhase } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { hasEnded, isInPhase, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { followsVolumes } from "../../../shared/cluster/volumes/local-volumes.ts";
-import { commonMountsOf, twinMountOf, usesOf } from "../../../shared/cluster/volumes/twin-tasks.ts";
+import {
+  commonMountsOf,
+  isDeclaredByBoth,
+  twinMountOf,
+  twinMountsOf,
+  writtenMountsOf,
+} from "../../../shared/cluster/volumes/twin-tasks.ts";
 import type { Snapshot } from "../../store/store.ts";
+import { isOnSharedStorage, servicesWriting } from "./databases.ts";
 
 export interface Twin {
   readonly task: Task;
@@ -31,19 +37,21 @@ export function awaitsTwin(snapshot: Snapshot, task: Task): boolean {
 }
 
 /**
- * The twin's task that has the volume on this task's node. A task with an order to run keeps the volume. Otherwise the
+ * The twin's task that has the volume. A task with an order to run keeps the volume. Otherwise the
  * older service gets it, so that a restart or a reboot does not hand it over.
  */
 export function twinBefore(snapshot: Snapshot, task: Task): Twin | undefined {
   const service = guardedServiceOf(snapshot, task);
   const node = snapshot.get("node", task.nodeID ?? "");
   if (service === undefined || node === undefined) return undefined;
+  const rivals = rivalsOf(snapshot, service, task.spec);
   // These tasks got their order before the service had a twin, so nothing holds them when they get this node.
-  const expected = possibleTwinsOf(snapshot, task.spec)
+  const expected = rivals
     .flatMap(({ id }) => snapshot.tasksOfService(id))
     .filter(({ nodeID, desiredState }) => nodeID === undefined && desiredState === "running")
     .filter(({ spec }) => meetsExpressions(spec.placement?.constraints, node));
-  for (const other of [...snapshot.tasksOfNode(node.id), ...expected]) {
+  const elsewhere = rivals.flatMap((rival) => onSameShare(snapshot, rival, task));
+  for (const other of [...snapshot.tasksOfNode(node.id), ...expected, ...elsewhere]) {
     const mount = other.serviceID === service.id ? undefined : twinMountOf(task, other);
     if (mount !== undefined && comesFirst(snapshot, other, task, service))
       return { task: other, mount };
@@ -57,28 +65,42 @@ export function twinBefore(snapshot: Snapshot, task: Task): Twin | undefined {
  */
 export function sharingStep(snapshot: Snapshot, service: Service): Service {
   const rivals = rivalsOf(snapshot, service, service.spec.taskTemplate);
-  const beside = rivals.length === 0 ? undefined : servicesBeside(snapshot, service);
-  const added = rivals.filter(({ id }) => beside?.has(id));
+  const added = rivals.filter((rival) => runsBeside(snapshot, service, rival));
   if (added.length === 0) return service;
   const kept = (service.sharesVolumeWith ?? []).filter((id) => snapshot.get("service", id));
   return { ...service, sharesVolumeWith: [...kept, ...added.map(({ id }) => id)] };
 }
 
-/** The services with the same image repository, command and writable mount. The result includes the spec's own service. */
-export function possibleTwinsOf(snapshot: Snapshot, spec: TaskSpec): readonly Service[] {
-  const found = usesOf(spec).flatMap(({ key }) => byUse(snapshot.list("service")).get(key) ?? []);
-  return [...new Set(found.map(({ service }) => service))];
+/** The other services with the same command and writable mount, unless they share it already. */
+function rivalsOf(snapshot: Snapshot, service: Service, spec: TaskSpec): readonly Service[] {
+  return servicesWriting(snapshot, spec).filter(
+    (other) =>
+      other.id !== service.id &&
+      !isSharing(service, other) &&
+      twinMountsOf(spec, other.spec.taskTemplate).length > 0,
+  );
 }
 
-function rivalsOf(snapshot: Snapshot, service: Service, spec: TaskSpec): readonly Service[] {
-  return possibleTwinsOf(snapshot, spec).filter(
-    (other) => other.id !== service.id && !isSharing(service, other),
-  );
+/** The rival's tasks that would be a database on the same shared storage. Several replicas in one directory are none. */
+function onSameShare(snapshot: Snapshot, { id, spec }: Service, task: Task): readonly Task[] {
+  const isAlone = ({ source = "" }: Mount) =>
+    spec.mode.replicated?.replicas === 1 || source.includes(".Task.Slot");
+  const meets = (other: Task) => (mount: Mount) =>
+    isAlone(mount) &&
+    isDeclaredByBoth(task, other, mount) &&
+    isOnShare(snapshot, [task, other], mount);
+  return snapshot
+    .tasksOfService(id)
+    .filter((other) => isWanted(other) && commonMountsOf(task, other).some(meets(other)));
+}
+
+function isOnShare(snapshot: Snapshot, tasks: readonly Task[], mount: Mount): boolean {
+  return tasks.some((task) => isOnSharedStorage(snapshot, task, mount));
 }
 
 /** A cache may have any number of writers. */
 function guardedServiceOf(snapshot: Snapshot, task: Task): Service | undefined {
-  if (usesOf(task.spec).length === 0) return undefined;
+  if (writtenMountsOf(task.spec).length === 0) return undefined;
   const service = snapshot.get("service", task.serviceID);
   return service && followsVolumes(service.spec.labels) ? service : undefined;
 }
@@ -108,21 +130,17 @@ function isSharing(one: Service, other: Service): boolean {
   );
 }
 
-function servicesBeside(snapshot: Snapshot, { id }: Service): ReadonlySet<string> {
-  const runs = (task: Task) => task.desiredState === "running" && isInPhase(task, "running");
-  const neighboursOf = (task: Task) =>
+function runsBeside(snapshot: Snapshot, service: Service, rival: Service): boolean {
+  const runningOf = ({ id }: Service) =>
     snapshot
-      .tasksOfNode(task.nodeID ?? "")
-      .filter((other) => runs(other) && commonMountsOf(task, other).length > 0);
-  const neighbours = snapshot.tasksOfService(id).filter(runs).flatMap(neighboursOf);
-  return new Set(neighbours.map(({ serviceID }) => serviceID));
-}
-
-const byUse = onceForEach((services: readonly Service[]) =>
-  Map.groupBy(
-    services.flatMap((service) =>
-      usesOf(service.spec?.taskTemplate).map(({ key }) => ({ key, service })),
+      .tasksOfService(id)
+      .filter((task) => task.desiredState === "running" && isInPhase(task, "running"));
+  const others = runningOf(rival);
+  return runningOf(service).some((task) =>
+    others.some((other) =>
+      commonMountsOf(task, other).some(
+        (mount) => task.nodeID === other.nodeID || isOnShare(snapshot, [task, other], mount),
+      ),
     ),
-    ({ key }) => key,
-  ),
-);
+  );
+}

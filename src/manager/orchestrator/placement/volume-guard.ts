@@ -7,13 +7,28 @@ import { onceForEach } from "../../../base/data/memo.ts";
 import { canonicalHostPath } from "../../../base/disk/host-path.ts";
 import { presenceIn, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import { isTaskStateAtLeast, type Task } from "../../../shared/cluster/objects.ts";
-import { isShared, isWritable, keepsData } from "../../../shared/cluster/tasks/failover.ts";
+import { isStopFirst } from "../../../shared/cluster/services/update-config.ts";
+import {
+  holdsSharedFiles,
+  isShared,
+  isWritable,
+  keepsData,
+} from "../../../shared/cluster/tasks/failover.ts";
 import { hasEnded, phaseOf } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { followedVolumesOf, sourceOf } from "../../../shared/cluster/volumes/local-volumes.ts";
-import { isSameProgram } from "../../../shared/cluster/volumes/twin-tasks.ts";
+import {
+  followedVolumesOf,
+  followsVolumes,
+  sourceOf,
+} from "../../../shared/cluster/volumes/local-volumes.ts";
+import {
+  isDeclared,
+  isSameProgram,
+  writtenMountsOf,
+} from "../../../shared/cluster/volumes/twin-tasks.ts";
 import type { Snapshot } from "../../store/store.ts";
 import type { ServiceContext } from "../service-context.ts";
 import { hasWaitedForStop } from "../slots/starts.ts";
+import { isOnSharedStorage, nameOf } from "./databases.ts";
 import { awaitsTwin } from "./twins.ts";
 
 /** A mount's data, and the node to which it belongs. */
@@ -45,10 +60,22 @@ export function guardStep(
     const writers = stoppingWritersBefore(snapshot, task);
     const mustWait =
       writers.some((writer) => !hasWaitedForWriter(context, task, writer.task)) ||
+      sharedDatabasesBefore(snapshot, task).length > 0 ||
       mayMeetOriginal(context, snapshot, task) ||
+      awaitsImage(context, task) ||
       awaitsTwin(snapshot, task);
     return mustWait ? { ...task, desiredState: "ready" } : task;
   });
+}
+
+/** Only a prepared task shows whether its image makes it a database, and whether its node shares the files with another. */
+function awaitsImage({ snapshot, service }: ServiceContext, task: Task): boolean {
+  const mayOverlap = task.slot === undefined && service.isDatabase === true;
+  if (isStopFirst(service) && !mayOverlap) return false;
+  if (isTaskStateAtLeast(task.status.state, "ready") || task.jobIteration !== undefined)
+    return false;
+  if (writtenMountsOf(task.spec).length === 0 || !followsVolumes(service.spec.labels)) return false;
+  return snapshot.tasksOfService(service.id).some((old) => old.id !== task.id && !hasEnded(old));
 }
 
 /** Whether a replacement may still be given to the absent node, on which the slot's old task may run. */
@@ -61,14 +88,13 @@ function mayMeetOriginal({ nodes }: ServiceContext, snapshot: Snapshot, task: Ta
 }
 
 /** Only the time counts in which the task could have started. */
-function hasWaitedForWriter(
-  { deadlines, nodes }: ServiceContext,
-  task: Task,
-  other: Task,
-): boolean {
-  if (!isTaskStateAtLeast(task.status.state, "assigned") || presenceIn(nodes, task) === "absent")
+function hasWaitedForWriter(context: ServiceContext, task: Task, other: Task): boolean {
+  if (
+    !isTaskStateAtLeast(task.status.state, "assigned") ||
+    presenceIn(context.nodes, task) === "absent"
+  )
     return false;
-  return hasWaitedForStop(deadlines, task, other);
+  return hasWaitedForStop(context, task, other);
 }
 
 /**
@@ -91,6 +117,24 @@ export function stoppingWritersBefore(snapshot: Snapshot, task: Task): readonly 
     if (writers.length === 0 || sharesAlready(snapshot, task, storage)) return [];
     return writers.map((other) => ({ task: other, source: storage.source }));
   });
+}
+
+/** The stopping databases with the task's shared storage, also on absent nodes. `slots/starts.ts` orders the tasks of one slot. */
+export function sharedDatabasesBefore(snapshot: Snapshot, task: Task): readonly StoppingWriter[] {
+  const written = writtenMountsOf(task.spec).map((mount) => nameOf(task, mount));
+  return snapshot
+    .list("node")
+    .flatMap((node) =>
+      stoppingAmong(snapshot.tasksOfNode(node.id)).filter((other) => holdsSharedFiles(other, node)),
+    )
+    .filter((other) => other.serviceID !== task.serviceID || task.slot === undefined)
+    .filter((other) => isSameProgram(task, other))
+    .flatMap((other) =>
+      writtenMountsOf(other.spec)
+        .filter((mount) => isDeclared(other, mount) && isOnSharedStorage(snapshot, other, mount))
+        .map((mount) => ({ task: other, source: nameOf(other, mount) })),
+    )
+    .filter(({ source }) => written.includes(source));
 }
 
 function writesTo(task: Task, storage: Storage): boolean {

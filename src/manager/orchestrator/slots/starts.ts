@@ -5,7 +5,7 @@ import { nodeStateOf, presenceIn, presenceOf } from "../../../shared/cluster/nod
 import type { Node, Task } from "../../../shared/cluster/objects.ts";
 import { runsAlone } from "../../../shared/cluster/services/one-shot.ts";
 import { isStopFirst } from "../../../shared/cluster/services/update-config.ts";
-import { keepsData } from "../../../shared/cluster/tasks/failover.ts";
+import { holdsSharedFiles, keepsData } from "../../../shared/cluster/tasks/failover.ts";
 import { stopMsMaxOf } from "../../../shared/cluster/tasks/stop-times.ts";
 import {
   hasEnded,
@@ -14,7 +14,6 @@ import {
   isWanted,
   phaseOf,
 } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import type { Deadlines } from "../delays.ts";
 import { awaitsNodeIn } from "../placement/failover.ts";
 import { isDirty, type ServiceContext, type SlotContext } from "../service-context.ts";
 import { isRestartDelayOver } from "./restart-policy.ts";
@@ -33,7 +32,7 @@ export function startIn(context: SlotContext, slot: Slot): SlotState | undefined
 
 /** Whether no other task of the slot has to stop or return first. */
 function isSlotFree(context: SlotContext, task: Task, slot: Slot): boolean {
-  const { deadlines, nodes, service } = context;
+  const { nodes, service } = context;
   const { isAtHome, isGivenUp } = task.orchestration ?? {};
   if (isAtHome && (isGivenUp || presenceIn(nodes, task) === "absent")) return false;
   if (slot.tasks.some((other) => other !== task && awaitsNodeIn(context, other))) return false;
@@ -41,7 +40,7 @@ function isSlotFree(context: SlotContext, task: Task, slot: Slot): boolean {
   if (isStopFirst(service) && slot.wanted.some((old) => stopsFirst(context, old, task)))
     return false;
   const stopping = slot.tasks.filter((other) => !isWanted(other) && blocksSuccessor(other, nodes));
-  return stopping.every((old) => hasWaitedForStop(deadlines, task, old));
+  return stopping.every((old) => hasWaitedForStop(context, task, old));
 }
 
 /** Whether the update has yet to stop the old task. `takeover.ts` does that when the replacement is prepared. */
@@ -78,9 +77,16 @@ export function blocksSuccessor(task: Task, nodes: ReadonlyMap<string, Node>): b
 
 /**
  * Limits the wait for an old task. Only the time counts in which that task could have stopped. Its order to stop needs a
- * leader, a write to the store and a reachable node.
+ * leader, a write to the store and a reachable node. The wait for a database with the same files has no limit.
  */
-export function hasWaitedForStop(deadlines: Deadlines, task: Task, old: Task): boolean {
+export function hasWaitedForStop(
+  { deadlines, nodes }: ServiceContext,
+  task: Task,
+  old: Task,
+): boolean {
+  if (old.orchestration?.database !== undefined && (task.nodeID ?? old.nodeID) === old.nodeID)
+    return false;
+  if (holdsSharedFiles(old, nodes.get(old.nodeID ?? ""))) return false;
   const stopMs = stopMsMaxOf(old);
   // The new task's image may have taken longer than the limit, and the old task's release may have come late.
   const sinceMs = Math.max(Date.parse(task.updatedAt), Date.parse(old.updatedAt));

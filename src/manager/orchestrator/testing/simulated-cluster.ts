@@ -24,6 +24,7 @@ import {
 } from "../../../shared/cluster/objects.ts";
 import { missedPorts } from "../../../shared/cluster/ports/missed-ports.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
+import { keepsData } from "../../../shared/cluster/tasks/failover.ts";
 import { hasEnded, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   makeCluster,
@@ -50,7 +51,7 @@ export class SimulatedCluster {
   readonly fates = new Map<string, TaskState>();
   /** The sockets of tasks with this image. Other tasks report none. */
   readonly listening = new Map<string, Listening>();
-  /** The mounts that this image declares as its `VOLUME`. Other tasks report nothing, as on a node of 0.7.0. */
+  /** The mounts that this image declares as its `VOLUME`. */
   readonly declaredMounts = new Map<string, readonly string[]>();
   /** Images that are in no registry. */
   readonly missing = new Set<string>();
@@ -254,8 +255,8 @@ export class SimulatedCluster {
         const listening = this.listening.get(task.spec.containerSpec.image);
         const found = listening &&
           isTaskStateAtLeast(state, "starting") && { findings: { listening } };
-        const targets = this.declaredMounts.get(task.spec.containerSpec.image);
-        const declared = targets &&
+        const targets = this.declaredMounts.get(task.spec.containerSpec.image) ?? [];
+        const declared = keepsData(task.spec) &&
           state === "ready" && { findings: { declaredMounts: { targets } } };
         const hasExited = task.status.state === "running" && isTerminal(state);
         const exit = hasExited && { containerStatus: { exitCode: 0 } };

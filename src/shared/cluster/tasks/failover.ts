@@ -3,7 +3,7 @@
 import { canonicalHostPath } from "../../../base/disk/host-path.ts";
 import type { Wait } from "../labels/basic-values.ts";
 import { LABELS } from "../labels/label-table.ts";
-import { isDrainedOrGone, isSuspected, nodeStateOf } from "../nodes/node-state.ts";
+import { isDrainedOrGone, isSuspected, nodeStateOf, presenceOf } from "../nodes/node-state.ts";
 import {
   isTaskStateAtLeast,
   isTerminal,
@@ -152,9 +152,22 @@ export function failoverMsOf(task: Task, node?: Node): number {
   return failoverOf(task, node).ms;
 }
 
+/**
+ * Whether the task is a database on shared storage that may still write. No time and no drain proves its end, so only a
+ * node's report, the node's removal or the user's `weft.failover.after` lets a successor start.
+ */
+export function holdsSharedFiles(task: Task, node: Node | undefined): boolean {
+  const { orchestration, desiredState, serviceAnnotations } = task;
+  if (orchestration?.database !== "shared" || orchestration.isGivenUp === true) return false;
+  if (desiredState === "ready" || LABELS.failover.isSet(serviceAnnotations.labels)) return false;
+  return !hasEnded(task) && presenceOf(task, node) !== "orphaned";
+}
+
 /** Whether the node cannot stop or start the task at present, and no other task may take its slot. */
 export function awaitsNode(task: Task, node: Node | undefined): boolean {
-  if (isDrainedOrGone(node) || nodeStateOf(node).kind === "ready") return false;
+  if (nodeStateOf(node).kind === "ready") return false;
+  if (task.slot !== undefined && holdsSharedFiles(task, node)) return true;
+  if (isDrainedOrGone(node)) return false;
   if (task.orchestration?.isGivenUp === true || phaseOf(task) === "history") return false;
   return failoverMsOf(task) > 0 || outlastsSuspicion(task, node);
 }

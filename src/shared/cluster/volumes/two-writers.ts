@@ -1,4 +1,4 @@
-/** The warning about an order of updates that runs two tasks on one local volume. */
+/** The warning about an order of updates that runs two tasks on one local volume. A known database needs none. */
 import { shortList } from "../../../base/text/short-list.ts";
 import { isJob, type ServiceSpec } from "../objects.ts";
 import { followsVolumes, isLocalVolume } from "./local-volumes.ts";
@@ -20,6 +20,6 @@ export function twoWriterWarnings(
     .map(([step]) => step);
   if (shared.length === 0 || steps.length === 0) return [];
   const volumes = shortList(shared, ", ", NAMED_MAX);
-  const problem = `with the ${steps.join(" and ")} order start-first, the old and the new task write to volume ${volumes} at the same time, which damages a database`;
+  const problem = `with the ${steps.join(" and ")} order start-first, the old and the new task write to volume ${volumes} at the same time, which damages a database whose image declares no VOLUME there`;
   return [{ problem, fix: "Use stop-first, unless the program allows two writers." }];
 }
