@@ -28,6 +28,8 @@ ENTRYPOINT ["sleep"]
 CMD ["100000"]
 `;
 
+type Times = Readonly<Record<"StartedAt" | "FinishedAt", string>>;
+
 describe("an old and a new Engine", { skip: (await labUnavailable()) ?? false }, () => {
   let swarm: Swarm;
   let older: Host;
@@ -94,15 +96,37 @@ describe("an old and a new Engine", { skip: (await labUnavailable()) ?? false },
     await runsEverywhere(older, "up");
   });
 
-  it("a renamed service with another variable waits, because its image declares the volume", async () => {
+  it("a database never runs twice, neither with start-first nor under another name and image", async () => {
     const options = ["-d", "--no-resolve-image", "--mode=global", "--mount=src=rows,dst=/data"];
-    const create = (name: string) =>
-      newer.dockerOk(["service", "create", ...options, `--name=${name}`, `-e=A=${name}`, "down"]);
+    const create = (name: string, image: string) =>
+      newer.dockerOk([
+        "service",
+        "create",
+        ...options,
+        "--stop-grace-period=1s",
+        `--name=${name}`,
+        image,
+      ]);
     const runOnBoth = (name: string) =>
       until(async () => (await swarm.running(name)).length === 2, { what: name, ...WAIT });
-    await create("db");
+    await create("db", "down");
     await runOnBoth("db");
-    await create("renamed");
+    const change = [
+      "--force",
+      "--update-order=start-first",
+      "--update-parallelism=0",
+      "--update-monitor=1s",
+    ];
+    await newer.dockerOk(["service", "update", "-q", "--no-resolve-image", ...change, "db"], WAIT);
+    for (const host of [older, newer]) {
+      const ids = (await host.engineOk(["ps", "-aq", "--filter=volume=rows"])).trim().split("\n");
+      const states = JSON.parse(await host.engineOk(["inspect", ...ids])) as { State: Times }[];
+      // The Engine lists the newest container first.
+      const [next, old] = states.map(({ State }) => State);
+      assert.ok(Date.parse(old?.FinishedAt ?? "") > Date.parse(old?.StartedAt ?? ""));
+      assert.ok(Date.parse(old?.FinishedAt ?? "") <= Date.parse(next?.StartedAt ?? ""));
+    }
+    await create("renamed", "up");
     const waitOnBoth = async () =>
       (await swarm.ps("renamed")).match(/db runs the same program on volume rows/g)?.length === 2;
     await until(waitOnBoth, { what: "two waiting twins", ...WAIT });

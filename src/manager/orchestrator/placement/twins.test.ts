@@ -3,6 +3,7 @@ import { test } from "node:test";
 import type { ContainerSpec, ServiceSpec } from "../../../shared/cluster/objects.ts";
 import { makeConfig } from "../../../shared/cluster/testing/factories.ts";
 import { diagnoser } from "../../causes/diagnosis.ts";
+import { putRelease } from "../../store/records/releases.ts";
 import type { SimulatedCluster } from "../testing/simulated-cluster.ts";
 import {
   DATA,
@@ -281,3 +282,25 @@ test("a twin waits while the older service pulls another repository's image", as
   cluster.pulled.clear();
   assert.equal(await runningLater(cluster), "old");
 });
+
+for (const [image, running] of [
+  ["another image", "old new"],
+  ["a database's image", "old"],
+] as const) {
+  test(`of two equal services in one file with ${image}, these run: ${running}`, async () => {
+    const spec = { labels: { "com.docker.stack.namespace": "shop" } };
+    await using cluster = await renamed({ spec }, { spec }, image);
+    await cluster.store.update((tx) => {
+      const specs = tx.list("service").map((service) => service.spec);
+      const origin = {
+        user: "ada",
+        files: [],
+        createdAt: "",
+        state: { kind: "good", at: "" },
+      } as const;
+      putRelease(tx, { ...origin, stack: "shop", number: 1, specs });
+    });
+    await cluster.restart();
+    assert.equal(await runningLater(cluster), running);
+  });
+}

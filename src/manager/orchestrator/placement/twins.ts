@@ -8,6 +8,7 @@ import {
   type Task,
   type TaskSpec,
 } from "../../../shared/cluster/objects.ts";
+import { stackOf } from "../../../shared/cluster/services/start-order.ts";
 import { hasEnded, isInPhase, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { followsVolumes } from "../../../shared/cluster/volumes/local-volumes.ts";
 import {
@@ -17,6 +18,7 @@ import {
   twinMountsOf,
   writtenMountsOf,
 } from "../../../shared/cluster/volumes/twin-tasks.ts";
+import { releasesOf } from "../../store/records/releases.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { isOnSharedStorage, servicesWriting } from "./databases.ts";
 
@@ -53,7 +55,8 @@ export function twinBefore(snapshot: Snapshot, task: Task): Twin | undefined {
   const elsewhere = rivals.flatMap((rival) => onSameShare(snapshot, rival, task));
   for (const other of [...snapshot.tasksOfNode(node.id), ...expected, ...elsewhere]) {
     const mount = other.serviceID === service.id ? undefined : twinMountOf(task, other);
-    if (mount !== undefined && comesFirst(snapshot, other, task, service))
+    if (mount === undefined || !comesFirst(snapshot, other, task, service)) continue;
+    if (isDeclaredByBoth(task, other, mount) || !isOfOneFile(snapshot, service, other))
       return { task: other, mount };
   }
   return undefined;
@@ -96,6 +99,14 @@ function onSameShare(snapshot: Snapshot, { id, spec }: Service, task: Task): rea
 
 function isOnShare(snapshot: Snapshot, tasks: readonly Task[], mount: Mount): boolean {
   return tasks.some((task) => isOnSharedStorage(snapshot, task, mount));
+}
+
+/** The services of a release share their mounts by design. A renamed service and its old self are never in the same one. */
+function isOfOneFile(snapshot: Snapshot, { spec }: Service, other: Task): boolean {
+  const specs = releasesOf(snapshot, stackOf(spec) ?? "").at(-1)?.specs ?? [];
+  return [spec, other.serviceAnnotations].every(({ name }) =>
+    specs.some((each) => each.name === name),
+  );
 }
 
 /** A cache may have any number of writers. */
