@@ -98,8 +98,8 @@ describe("an old and a new Engine", { skip: (await labUnavailable()) ?? false },
 
   it("a database never runs twice, neither with start-first nor under another name and image", async () => {
     const options = ["-d", "--no-resolve-image", "--mode=global", "--mount=src=rows,dst=/data"];
-    const create = (name: string, image: string) =>
-      newer.dockerOk([
+    const create = (manager: Host, name: string, image: string) =>
+      manager.dockerOk([
         "service",
         "create",
         ...options,
@@ -109,7 +109,7 @@ describe("an old and a new Engine", { skip: (await labUnavailable()) ?? false },
       ]);
     const runOnBoth = (name: string) =>
       until(async () => (await swarm.running(name)).length === 2, { what: name, ...WAIT });
-    await create("db", "down");
+    await create(newer, "db", "down");
     await runOnBoth("db");
     const change = [
       "--force",
@@ -126,7 +126,7 @@ describe("an old and a new Engine", { skip: (await labUnavailable()) ?? false },
       assert.ok(Date.parse(old?.FinishedAt ?? "") > Date.parse(old?.StartedAt ?? ""));
       assert.ok(Date.parse(old?.FinishedAt ?? "") <= Date.parse(next?.StartedAt ?? ""));
     }
-    await create("renamed", "up");
+    await create(older, "renamed", "up");
     const waitOnBoth = async () =>
       (await swarm.ps("renamed")).match(/db runs the same program on volume rows/g)?.length === 2;
     await until(waitOnBoth, { what: "two waiting twins", ...WAIT });
