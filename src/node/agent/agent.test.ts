@@ -191,7 +191,7 @@ describe("a task on its node", () => {
     node.agent.onMesh(withOverlays(makeMesh(2), lan));
     await node.settle();
     assert.deepEqual(node.engine.containerOf("t1")?.config.networks, [
-      { name: "ingress", addresses: ["10.0.0.1"], isMesh: true, interfacePrefix: "mesh" },
+      { name: "ingress", addresses: ["10.0.0.1"], isMesh: true, interfacePrefix: "ethmesh" },
       { name: "lan", addresses: ["10.7.0.5"] },
     ]);
     assert.deepEqual([...node.engine.networks.keys()], ["ingress", "lan"]);

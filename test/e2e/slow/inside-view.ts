@@ -113,12 +113,12 @@ export const DIFFERENCES: readonly Difference[] = [
   },
   {
     reason:
-      "Otherwise it is mesh0, because the Engine numbers the default route's interface first.",
+      "Otherwise it is ethmesh0, because the Engine numbers the default route's interface first.",
     appliesTo: hasPort,
-    lines: /^Weft interface: mesh0 <ingress>\/32$/,
+    lines: /^Weft interface: ethmesh0 <ingress>\/32$/,
   },
   {
-    reason: "mesh0 takes no number, so a network after the ingress network has a lower one.",
+    reason: "ethmesh0 takes no number, so a network after the ingress network has a lower one.",
     appliesTo: ({ name }) => name === "port-ingress-shop-app",
     lines: /^(Swarm interface: eth2|Weft interface: eth1) <shop>\/24$/,
   },

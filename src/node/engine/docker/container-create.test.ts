@@ -175,7 +175,7 @@ it("`eth0` is the interface that Docker Swarm names so, and the mesh's has anoth
       ({ name, interfacePrefix = "eth" }) => `${name} ${interfacePrefix}`,
     );
   assert.deepEqual(order(["shop"]), ["ingress eth", "shop eth"]);
-  assert.deepEqual(order(["shop", "db"]), ["ingress mesh", "db eth", "shop eth"]);
+  assert.deepEqual(order(["shop", "db"]), ["ingress ethmesh", "db eth", "shop eth"]);
   assert.deepEqual(order(["db"], "db"), ["ingress eth", "db eth"]);
-  assert.deepEqual(order(["lan"]), ["ingress mesh", "lan eth"]);
+  assert.deepEqual(order(["lan"]), ["ingress ethmesh", "lan eth"]);
 });

@@ -7,8 +7,11 @@ export const IFNAME_OPTION = "com.docker.network.endpoint.ifname";
 
 /** The prefix of a container's interfaces. The Engine appends the lowest free number. */
 export const DEFAULT_PREFIX = "eth";
-/** The prefix of the mesh's interface if another network has `eth0`. */
-export const MESH_PREFIX = "mesh";
+/**
+ * The prefix of the mesh's interface if another network has `eth0`. The Engine numbers each prefix by itself. It begins
+ * with `eth`, because the interface has the default route, and VPN servers masquerade on `eth+`.
+ */
+export const MESH_PREFIX = "ethmesh";
 
 /** Linux allows 15 characters. */
 export function isInterfaceName(name: string): boolean {
@@ -38,6 +41,6 @@ export function interfaceNameWarnings(
   }
   if (prefixFor(name) !== undefined) return [];
   return [
-    `${subject} may have no effect, because most Docker Engines number a plugin's interfaces themselves: use a name that ends in 0, other than eth0 and mesh0`,
+    `${subject} may have no effect, because most Docker Engines number a plugin's interfaces themselves: use a name that ends in 0, other than ${DEFAULT_PREFIX}0 and ${MESH_PREFIX}0`,
   ];
 }
