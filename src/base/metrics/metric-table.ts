@@ -17,7 +17,7 @@ const OF_TASK = ["service", "slot", "task_id"];
 
 export const CLUSTER_METRICS = {
   weft_service_desired_tasks: gauge("Wanted tasks, as in `docker service ls`.", "service"),
-  weft_service_running_tasks: gauge("Running tasks, as in `docker service ls`.", "service"),
+  weft_service_running_tasks: gauge("Running tasks, without those on silent nodes.", "service"),
   weft_service_restarts: gauge(
     "Restarts of the present replicas. An update or scaling down lowers it, so use `delta`.",
     "service",

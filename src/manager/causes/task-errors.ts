@@ -2,6 +2,7 @@
 
 import { onceForEach } from "../../base/data/memo.ts";
 import { shortList } from "../../base/text/short-list.ts";
+import { shownPresenceOf } from "../../shared/cluster/nodes/node-state.ts";
 import type { Service, Task } from "../../shared/cluster/objects.ts";
 import { isInPhase } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { hasFailed } from "../orchestrator/slots/restart-counts.ts";
@@ -30,9 +31,11 @@ export function taskErrors(snapshot: Snapshot, nowMs: number): (task: Task) => s
   );
   return (task) => {
     const service = snapshot.get("service", task.serviceID);
+    const isAway = shownPresenceOf(task, snapshot.get("node", task.nodeID ?? "")) !== "present";
     const present = (service === undefined ? [] : causesOf(service))
       .filter(({ cause, taskIDs }) => isShownAt(task, cause, taskIDs.has(task.id)))
-      .map(({ cause }) => cause);
+      .map(({ cause }) => cause)
+      .filter(({ kind }) => kind !== "node-down" || isAway);
     const { err } = task.status;
     const added = [...pastFailure(task), ...present.map(withExits)]
       .map(textOf)

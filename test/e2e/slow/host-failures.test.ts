@@ -125,7 +125,9 @@ describe("hosts that fail", { skip: (await labUnavailable()) ?? false }, () => {
       Array.from({ length: 10 }, () => ({ kind: "http" as const, address: ip, port: WEB })),
     );
     const areAlive = async () => {
-      const live = (await swarm.running("web")).map(({ containerID }) => containerID.slice(0, 12));
+      const live = (await swarm.running("web"))
+        .filter((task) => task.host !== host)
+        .map(({ containerID }) => containerID.slice(0, 12));
       const results = await probe(swarm.client(), probes);
       return results.every(({ task }) => live.includes(task));
     };

@@ -98,8 +98,8 @@ function specWithDefaults(spec: ServiceSpec): ServiceSpec {
   };
 }
 
-/** The numbers of running and desired tasks for `service ls`. Tasks on unavailable nodes do not count as running. */
-export function statusOfService(service: Service, snapshot: Snapshot) {
+/** The numbers of running and desired tasks. Only tasks that are present by `presence` count as running. */
+export function statusOfService(service: Service, snapshot: Snapshot, presence = presenceOf) {
   const { mode } = service.spec;
   const counted = snapshot
     .tasksOfService(service.id)
@@ -107,7 +107,7 @@ export function statusOfService(service: Service, snapshot: Snapshot) {
     .filter(
       (task) =>
         task.status.state === "complete" ||
-        presenceOf(task, snapshot.get("node", task.nodeID ?? "")) === "present",
+        presence(task, snapshot.get("node", task.nodeID ?? "")) === "present",
     );
   const inState = (state: TaskState) =>
     counted.filter((task) => task.status.state === state).length;

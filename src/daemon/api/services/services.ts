@@ -16,6 +16,7 @@ import {
 } from "../../../shared/cluster/labels/label-problems.ts";
 import { interfaceNameWarnings } from "../../../shared/cluster/networks/endpoint-options.ts";
 import { isPredefined } from "../../../shared/cluster/networks/predefined-networks.ts";
+import { shownPresenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import {
   type Node,
   type Service,
@@ -256,7 +257,7 @@ export async function deleteService(call: ApiCall): Promise<Answer> {
 function encodeListed(service: Service, snapshot: Snapshot, withStatus: boolean) {
   const encoded = encodeService(service, snapshot);
   if (!withStatus) return encoded;
-  const status = statusOfService(service, snapshot);
+  const status = statusOfService(service, snapshot, shownPresenceOf);
   return { ...encoded, ServiceStatus: status };
 }
 

@@ -5,7 +5,7 @@ import { taskErrors } from "../../../manager/causes/task-errors.ts";
 import { waitOf } from "../../../manager/causes/tasks/task-waits.ts";
 import { findNode, findService, findTask } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
-import { presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
+import { shownPresenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import { TASK_STATES, type Task, type TaskState } from "../../../shared/cluster/objects.ts";
 import { isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
 import { hasEnded } from "../../../shared/cluster/tasks/task-lifecycle.ts";
@@ -90,7 +90,9 @@ function isListed(task: Task, filters: Filters, snapshot: Snapshot): boolean {
  */
 function isLeftover(task: Task, snapshot: Snapshot): boolean {
   if (snapshot.get("service", task.serviceID) !== undefined) return false;
-  return hasEnded(task) || presenceOf(task, snapshot.get("node", task.nodeID ?? "")) !== "present";
+  return (
+    hasEnded(task) || shownPresenceOf(task, snapshot.get("node", task.nodeID ?? "")) !== "present"
+  );
 }
 
 /** Whether the orchestrator will keep the task. Clients that wait for an update ignore the others. */

@@ -4,7 +4,7 @@ import { defined, present } from "../../../base/data/defined.ts";
 import { requestedOptions } from "../../../manager/store/queries/encryption.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import { hidesIngress, isLocal } from "../../../shared/cluster/networks/network-properties.ts";
-import { isSuspected, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
+import { shownPresenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import {
   type Codec,
   int,
@@ -24,7 +24,6 @@ import {
   isTerminal,
   type Network,
   type NetworkAttachment,
-  type Node,
   portConfig,
   type Task,
   type TaskSpec,
@@ -131,19 +130,14 @@ export function shownDesiredState(task: Task, snapshot: Snapshot): TaskState {
 function isLost(task: Task, snapshot: Snapshot): boolean {
   const isToRun = isWanted(task) && task.status.state !== "complete";
   const node = snapshot.get("node", task.nodeID ?? "");
-  return isToRun && presenceOf(task, node) === "absent" && !isWaiting(task, node);
-}
-
-/** A global service's task has no slot to keep. It is shown like the others while its node is only suspected. */
-function isWaiting(task: Task, node: Node | undefined): boolean {
-  return awaitsNode(task, node) || (task.slot === undefined && isSuspected(node));
+  return isToRun && shownPresenceOf(task, node) === "absent" && !awaitsNode(task, node);
 }
 
 /** A task that waits for its absent node is shown as pending, because proxies send requests to all running tasks. */
 function shownStatus(task: Task, snapshot: Snapshot): Task["status"] {
   const { status } = task;
   const node = snapshot.get("node", task.nodeID ?? "");
-  if (node === undefined || presenceOf(task, node) !== "absent" || !isWaiting(task, node))
+  if (node === undefined || shownPresenceOf(task, node) !== "absent" || !awaitsNode(task, node))
     return status;
   if (!isWanted(task) || isTerminal(status.state)) return status;
   return {

@@ -110,6 +110,15 @@ export function presenceOf(task: Task, node: Node | undefined): Presence {
   }
 }
 
+/**
+ * `presenceOf` as Docker's API shows it. A suspicion changes nothing there, because a proxy that polls keeps what it
+ * saw. A task that has lost its slot is absent, as with `weft.failover.after=0`.
+ */
+export function shownPresenceOf(task: Task, node: Node | undefined): Presence {
+  const keepsSlot = task.orchestration?.isGivenUp !== true;
+  return isSuspected(node) && keepsSlot ? "present" : presenceOf(task, node);
+}
+
 /** `presenceOf` for a caller that has all nodes by their IDs. */
 export function presenceIn(nodes: ReadonlyMap<string, Node>, task: Task): Presence {
   return presenceOf(task, nodes.get(task.nodeID ?? ""));

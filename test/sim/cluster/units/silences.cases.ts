@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import type { WhyAnswer } from "../../../../src/daemon/api/weft/reports/why-answer.ts";
 import { surviveSilence } from "../checks/short-silences.ts";
 import type { Cluster } from "../cluster.ts";
+import { TARGET_PORT } from "../edges/programs.ts";
 import type { SimNode } from "../node.ts";
 import { setAvailability } from "../operations/nodes.ts";
 import { create } from "../operations/services.ts";
@@ -174,5 +175,41 @@ scenario(
     assert.match(Remarks.join(), /was silent for a short time \((8|9) s, (4|5) s\)/);
     for (const { host } of cluster.nodes) host.wallClockOffsetMs += 3_600_000;
     assert.equal((await why(cluster, manager)).Remarks, undefined);
+  },
+);
+
+scenario(
+  "silences: Docker's API shows a silent node's tasks unchanged until it is down, and Weft's shows the silence",
+  SIZE,
+  async (stage) => {
+    const { cluster, random } = stage;
+    const { manager, worker } = await onWorker(stage, "web1", "files1");
+    await create(cluster, random, {
+      Name: "web3",
+      TaskTemplate: { ContainerSpec: { Image } },
+      Mode: { Global: {} },
+      EndpointSpec: { Ports: [{ TargetPort: TARGET_PORT, PublishedPort: 8080 }] },
+    });
+    await stage.converge();
+    const get = <Answer>(path: string) => cluster.ask<Answer>(manager, "GET", path);
+    const wanted = `/tasks?filters=${encodeURIComponent('{"desired-state":["running"]}')}`;
+    const shown = async () => ({
+      tasks: (await get<{ Status: { State: string } }[]>(wanted)).map(({ Status }) => Status),
+      counts: (await get<{ ServiceStatus: object }[]>("/services?status=true")).map(
+        ({ ServiceStatus }) => ServiceStatus,
+      ),
+    });
+    const before = await shown();
+    worker.powerOff();
+    for (let second = 1; second <= 12; second++) {
+      await cluster.world.sleep(1_000);
+      assert.deepEqual(await shown(), before, `after ${second} s`);
+    }
+    const { Services } = await why(cluster, manager);
+    assert.equal(Services.length, 3);
+    for (const { Causes } of Services) assert.match(JSON.stringify(Causes), /is silent/);
+    await cluster.world.sleep(8_000);
+    const states = (await shown()).tasks.map(({ State }) => State);
+    assert.deepEqual(states.sort(), ["pending", "running", "running"]);
   },
 );
