@@ -45,6 +45,7 @@ const well: HostFacts = {
   forwarding: true,
   hasDefaultRoute: true,
   hostRoutes: ["172.17.0.0/16", "192.168.99.0/24"],
+  hostAddresses: ["172.17.0.1", "192.168.99.100"],
   takenPorts: [],
   engine: { version: "20.10.24", swarm: "inactive" },
   member: { state: "active", isManager: false, error: "", managers: ["192.168.99.101:2377"] },
@@ -350,6 +351,19 @@ const PROBLEMS: readonly (readonly [string, HostFacts, "warn" | "fail", RegExp])
     { ...well, overlaySubnets: [{ network: "back", subnet: "192.168.99.0/26" }] },
     "warn",
     /network back overlaps the host's route to 192\.168\.99\.0\/24/,
+  ],
+  [
+    "an overlay network beside the host's subnet in a cloud",
+    {
+      ...well,
+      hostAddresses: ["10.0.101.10"],
+      overlaySubnets: [
+        { network: "shop", subnet: "10.0.1.0/24" },
+        { network: "far", subnet: "10.1.0.0/24" },
+      ],
+    },
+    "warn",
+    /10\.0\.1\.0\/24 of the network shop lies in 10\.0\.0\.0\/16, like this host/,
   ],
   ["an MTU black hole", withPeer({ full: false, underlayFull: false }), "fail", /MTU black hole/],
   ["a lossy link", withPeer({ lostPercent: 35 }), "fail", /loses packets: 35 % of the pings/],

@@ -4,6 +4,7 @@ import { commandLine } from "../../base/text/shell-command.ts";
 import { LOSSY_PERCENT } from "../../kernel/system/ping-loss.ts";
 import { SKEW_MS_MAX } from "../../manager/dispatcher/nodes/network-messages.ts";
 import { hiddenRoutes, hiddenRouteText } from "../../shared/cluster/networks/hidden-routes.ts";
+import { privateNetworksAround } from "../../shared/cluster/networks/private-networks.ts";
 import { subnetsOverlap } from "../../shared/cluster/networks/subnet-overlap.ts";
 import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
 import { CLOSED_PORTS } from "../../shared/mesh/gossip-report.ts";
@@ -42,11 +43,16 @@ export function clusterFindings(facts: HostFacts): Finding[] {
   ];
 }
 
-function overlays({ overlaySubnets = [], hostRoutes }: HostFacts): Finding[] {
+function overlays({ overlaySubnets = [], hostRoutes, hostAddresses }: HostFacts): Finding[] {
   const fix = "if the tasks need such a server, move them to a network with another --subnet";
-  return hiddenRoutes(overlaySubnets, hostRoutes).map((hidden) =>
-    warn("networks", hiddenRouteText(hidden), fix),
-  );
+  const around = privateNetworksAround(hostAddresses);
+  return hiddenRoutes(overlaySubnets, [...hostRoutes, ...around]).map((hidden) => {
+    const { network, subnet, route } = hidden;
+    const found = hostRoutes.includes(route)
+      ? hiddenRouteText(hidden)
+      : `the subnet ${subnet} of the network ${network} lies in ${route}, like this host. If your private network has a server in ${subnet}, the network's tasks do not reach it`;
+    return warn("networks", found, fix);
+  });
 }
 
 function noMesh({ member, missingTools }: HostFacts): Finding[] {

@@ -150,6 +150,8 @@ export interface HostFacts {
   readonly forwarding: boolean;
   readonly hasDefaultRoute: boolean;
   readonly hostRoutes: readonly string[];
+  /** The host's addresses, without loopback and Weft's own. */
+  readonly hostAddresses: readonly string[];
   /** A worker knows only the networks of its own containers. */
   readonly overlaySubnets?: readonly OverlaySubnet[];
   /** Weft's own ports that a process uses, as "2377/tcp". */

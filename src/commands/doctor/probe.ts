@@ -15,6 +15,7 @@ import { checkEtcd } from "../../manager/etcd/etcd-version.ts";
 import { forwardingProblems } from "../../node/agent/host/host-checks.ts";
 import { hostProbes } from "../../node/agent/host/host-probes.ts";
 import { hasDefaultRoute, readHostRoutes } from "../../node/agent/host/host-routes.ts";
+import { hostAddresses } from "../../node/agent/node-describer.ts";
 import {
   chainOf,
   dropsWithoutEngine,
@@ -27,6 +28,7 @@ import {
 import { EngineClient } from "../../node/engine/docker/engine-client.ts";
 import { dataDirectoriesOf, disksOf } from "../../node/engine/docker/engine-disks.ts";
 import { HTTPKeeperClient } from "../../node/keeper/client.ts";
+import { ownInterfaces } from "../../node/keeper/own-interfaces.ts";
 import { hasSCTP } from "../../node/keeper/ports/sctp-port.ts";
 import { KEEPER_SOCKET, type PortResult } from "../../node/keeper/protocol.ts";
 import { byReason } from "../../shared/cluster/ports/port-texts.ts";
@@ -96,6 +98,7 @@ export async function probeHost({ engineSocket, askDaemon, etcd }: ProbeInit): P
     forwarding: readSysctl("net/ipv4/ip_forward") === "1",
     hasDefaultRoute: hasDefaultRoute(),
     hostRoutes: readHostRoutes(),
+    hostAddresses: hostAddresses(ownInterfaces()),
     takenPorts,
     engine,
     member,

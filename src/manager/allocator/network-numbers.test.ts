@@ -2,8 +2,13 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { overlaps, parseCidr } from "../../shared/cluster/networks/cidr.ts";
-import type { Network } from "../../shared/cluster/objects.ts";
-import { makeCluster, makeNetwork, makeOverlay } from "../../shared/cluster/testing/factories.ts";
+import type { Network, Node } from "../../shared/cluster/objects.ts";
+import {
+  makeCluster,
+  makeNetwork,
+  makeNode,
+  makeOverlay,
+} from "../../shared/cluster/testing/factories.ts";
 import type { Store } from "../store/store.ts";
 import { createMemoryStore } from "../store/testing/memory-store.ts";
 import { claimVNI, freeVNI, type SubnetsRequest, subnetsOf } from "./network-numbers.ts";
@@ -33,6 +38,23 @@ test("subnets from the pools avoid other networks and the host's routes", async 
   assert.deepEqual(given, [{ subnet: "10.0.3.0/24", gateway: "10.0.3.1" }]);
   const wide = subnetsOf(store.view(), ask({ hostRoutes: ["10.0.0.0/12"] }));
   assert.equal(wide[0]?.subnet, "10.16.0.0/24");
+});
+
+test("subnets from the pools avoid the /16 around each private address of a node", async () => {
+  const subnetBeside = async (node: Node, defaultAddrPool = ["10.0.0.0/8"]) => {
+    const store = await storeWith([], { defaultAddrPool });
+    await store.update((tx) => tx.put("node", node));
+    return subnetsOf(store.view(), ask())[0]?.subnet;
+  };
+  const inCloud = makeNode({ addr: "10.0.101.10" });
+  assert.equal(await subnetBeside(inCloud), "10.1.0.0/24");
+  const addresses = ["203.0.113.5", "10.0.101.10", "10.1.0.2", "fd00::1"];
+  const advertisesPublic = makeNode({ addr: "203.0.113.5", description: { addresses } });
+  assert.equal(await subnetBeside(advertisesPublic), "10.2.0.0/24");
+  assert.equal(await subnetBeside(advertisesPublic, ["203.0.0.0/15"]), "203.0.1.0/24");
+  assert.equal(await subnetBeside(inCloud, ["10.0.128.0/17", "10.9.0.0/16"]), "10.9.1.0/24");
+  // The user has chosen a pool without other room.
+  assert.equal(await subnetBeside(inCloud, ["10.0.128.0/17"]), "10.0.129.0/24");
 });
 
 test("all subnets of the cluster's pools are used, with its prefix length", async () => {

@@ -24,6 +24,7 @@ import {
   parseCidr6,
 } from "../../shared/cluster/networks/cidr6.ts";
 import { INGRESS_VNI, VNI_MAX } from "../../shared/cluster/networks/network-constants.ts";
+import { privateNetworksAround } from "../../shared/cluster/networks/private-networks.ts";
 import { subnetsOverlap } from "../../shared/cluster/networks/subnet-overlap.ts";
 import type { IPAMConfig, Labels } from "../../shared/cluster/objects.ts";
 import { findCluster } from "../store/queries/finders.ts";
@@ -202,23 +203,33 @@ function checkRoom(ipv4: readonly IPAMConfig[], ipv6: readonly IPAMConfig[]): vo
 }
 
 /**
- * The next subnet of the cluster's pools that overlaps none of `subnets`. A pool's first subnet is used last, since
- * hosts and resolvers often use it.
+ * The next subnet of the cluster's pools that overlaps none of `subnets`. The private networks around the nodes are used
+ * only if the pools have no other room, as when the user has set a part of that network aside. A pool's first subnet is
+ * used last, since hosts and resolvers often use it.
  */
 function poolSubnet(snapshot: Snapshot, subnets: readonly string[], length?: number): IPAMConfig {
   const cluster = findCluster(snapshot);
   const taken = byFamily(subnets).ipv4.map(parseCidr);
-  for (const pool of (cluster?.defaultAddrPool ?? []).map(parseCidr)) {
-    if (length !== undefined && length < pool.prefixLength) continue;
-    const free = freeSubnet(pool, length ?? cluster?.subnetSize ?? pool.prefixLength, taken);
-    if (free !== undefined) {
-      return { subnet: formatCidr(free), gateway: formatAddress(free.base + 1) };
+  const aroundNodes = privateNetworksAround(nodeAddresses(snapshot)).map(parseCidr);
+  for (const avoided of [[...taken, ...aroundNodes], taken]) {
+    for (const pool of (cluster?.defaultAddrPool ?? []).map(parseCidr)) {
+      if (length !== undefined && length < pool.prefixLength) continue;
+      const free = freeSubnet(pool, length ?? cluster?.subnetSize ?? pool.prefixLength, avoided);
+      if (free !== undefined) {
+        return { subnet: formatCidr(free), gateway: formatAddress(free.base + 1) };
+      }
     }
   }
   const pools = cluster?.defaultAddrPool.join(", ");
   throw new InvalidParameterError(
     `could not find an available, non-overlapping IPv4 address pool among the defaults (${pools}) to assign to the network: remove networks, or name one with --subnet`,
   );
+}
+
+function nodeAddresses(snapshot: Snapshot): readonly string[] {
+  return snapshot
+    .list("node")
+    .flatMap(({ status, description }) => [status.addr, ...(description?.addresses ?? [])]);
 }
 
 /** Skips a whole overlapping range at once, so a wide route costs one step and not one for each subnet. */
