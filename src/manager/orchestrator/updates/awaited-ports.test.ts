@@ -253,3 +253,18 @@ test("the failure action continue accepts the tasks of a paused update", async (
   await cluster.advance(5_000);
   assert.equal(stateOf(cluster), "completed v2 v2");
 });
+
+test("an update's task need not wait for its image's ports if all old tasks are workers", async () => {
+  const notesAfter = async (workers: number) => {
+    await using cluster = await SimulatedCluster.of(["n1", "n2"]);
+    await cluster.createService({ id: "s", replicas: 2, task: { containerSpec: { image: "v1" } } });
+    await cluster.store.update((tx) => {
+      for (const task of tx.tasksOfService("s").slice(0, workers))
+        tx.put("task", { ...task, status: { ...task.status, findings: { isWorker: true } } });
+    });
+    await updateTo(cluster, "v2");
+    return wantedOf(cluster).map(({ orchestration }) => orchestration?.followsWorkers);
+  };
+  assert.ok((await notesAfter(2)).includes(true));
+  assert.deepEqual(await notesAfter(1), [undefined, undefined]);
+});

@@ -37,11 +37,22 @@ export const REPORT_MS_MAX = 10_000;
 /** With this many unserved target ports, a program may open those beside them on demand, as for passive FTP or RTP. */
 const SPARE_PORTS_MIN = 4;
 
+/** What the sockets of the old tasks mean for the wait of a new one. */
+export function portsToAwait(
+  context: ServiceContext,
+  tasks: readonly Task[],
+): Pick<Orchestration, "awaitedPorts" | "followsWorkers"> {
+  const running = tasks.filter((task) => isWanted(task) && isHealthy(task));
+  const followsWorkers =
+    running.length > 0 && running.every(({ status }) => status.findings?.isWorker);
+  return { ...commonPorts(context, tasks), ...present({ followsWorkers }) };
+}
+
 /**
  * The ports on which all running tasks listen. A port that only some have, such as the active one of a pair, is not awaited.
  * If no task runs, the ports of an earlier update apply.
  */
-export function portsToAwait(
+function commonPorts(
   { service }: ServiceContext,
   tasks: readonly Task[],
 ): Pick<Orchestration, "awaitedPorts"> {

@@ -39,8 +39,7 @@ export class ListeningWait {
     const isChecked = container?.health !== "none";
     if (status.state !== "starting" || pid === undefined) return true;
     if (isChecked && hostPortsOf(task).length === 0) return true;
-    // A task in overlay networks without published ports may listen on any port that its image exposes.
-    const exposedPorts = (isOnOverlay(task) && container?.exposedPorts) || [];
+    const exposedPorts = task.orchestration?.followsWorkers ? [] : exposedPortsOf(task, container);
     if (ports.length + exposedPorts.length === 0) return true;
     if (this.#phase === "none") {
       this.#phase = "waiting";
@@ -56,4 +55,13 @@ export class ListeningWait {
     }
     return isChecked || this.isDone;
   }
+}
+
+/** The ports of its image, one of which shows that the task is ready. Published ports and a health check take their place. */
+export function exposedPortsOf(
+  task: Task,
+  container: ContainerState | undefined,
+): readonly string[] {
+  const hasNoOtherSign = container?.health === "none" && targetPortsOf(task).length === 0;
+  return (hasNoOtherSign && isOnOverlay(task) && container.exposedPorts) || [];
 }

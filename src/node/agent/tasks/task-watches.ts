@@ -13,6 +13,7 @@ import { MemoryKills, type MemoryKillsComponents } from "./findings/memory-kills
 import { OutputWatch, type OutputWatchComponents } from "./findings/output-watch.ts";
 import { ProblemWatch, type ProblemWatchComponents } from "./findings/problem-watch.ts";
 import { WaitWatch } from "./findings/wait-watch.ts";
+import { WorkerWatch } from "./findings/worker-watch.ts";
 import { IPv6Discovery, type IPv6DiscoveryComponents } from "./ipv6-discovery.ts";
 import { ListeningWait, type ListeningWaitComponents } from "./listening-wait.ts";
 import type { TaskView } from "./step.ts";
@@ -33,6 +34,7 @@ export class TaskWatches {
   readonly #listening: ListeningWait;
   readonly #ipv6: IPv6Discovery;
   readonly #listeners: ListenerWatch;
+  readonly #worker: WorkerWatch;
   readonly #output: OutputWatch;
   readonly #memoryKills: MemoryKills;
 
@@ -41,6 +43,7 @@ export class TaskWatches {
     this.#listening = new ListeningWait(components);
     this.#ipv6 = new IPv6Discovery(components);
     this.#listeners = new ListenerWatch(components);
+    this.#worker = new WorkerWatch(components);
     this.#output = new OutputWatch(components);
     this.#memoryKills = new MemoryKills(components);
     this.problems = new ProblemWatch({ ...components, output: this.#output });
@@ -56,6 +59,7 @@ export class TaskWatches {
     const { machine, setFindings } = this.#components;
     const serving = this.#listeners.check(container, this.#listening.check(container));
     this.#ipv6.check(container);
+    this.#worker.check(container);
     this.#output.check(container);
     this.problems.check(container);
     this.checkNetworks();
@@ -98,7 +102,8 @@ export class TaskWatches {
     container: ContainerState | undefined,
     wasSignalled: boolean,
   ): FindingsChange {
-    if (state === "running") return this.#listeners.findings;
+    if (state === "running")
+      return { ...this.#listeners.findings, ...this.#worker.findingsAtStart(container) };
     if (state !== "failed") return {};
     this.#output.noteFailure(container);
     const outOfMemory = this.#memoryKills.explains(container, wasSignalled);

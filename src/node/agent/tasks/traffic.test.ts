@@ -617,6 +617,24 @@ describe("a task in users' networks alone", () => {
     assert.equal(stateNow()?.state, "running");
   });
 
+  it("reports that it listens on none of them, until it does", async () => {
+    node.programs.set("t1", { exposedPorts: ["tcp/80"] });
+    node.sockets = sockets([]);
+    await node.assign(inner());
+    for (let ms = 0; ms < SERVING_MS_MAX; ms += 500) await pass(500);
+    assert.deepEqual([stateNow()?.state, stateNow()?.findings?.isWorker], ["running", true]);
+    node.sockets = sockets(["tcp/80"]);
+    await pass(1_000);
+    assert.equal(stateNow()?.findings?.isWorker, undefined);
+  });
+
+  it("runs at once where the service's old tasks listened on none of them", async () => {
+    node.programs.set("t1", { exposedPorts: ["tcp/80"] });
+    node.sockets = sockets([]);
+    await node.assign(inner({ orchestration: { followsWorkers: true } }));
+    assert.deepEqual([stateNow()?.state, stateNow()?.findings?.isWorker], ["running", true]);
+  });
+
   it("is asked for its health alone where it has a check", async () => {
     node.programs.set("t1", { exposedPorts: ["tcp/80"], health: "starting" });
     node.sockets = sockets(["tcp/80"]);

@@ -109,6 +109,8 @@ export const ACCESS_ERROR =
 export interface TaskFindings {
   /** Set on a running task with published ports, and on a starting one that lacks a port for which an update waits. */
   readonly listening?: Listening;
+  /** The task has no published port and no health check, and listens on none of the ports that its image exposes. */
+  readonly isWorker?: true;
   /** The kernel killed a process of the task for lack of memory. If that was a child, the task may still run. */
   readonly outOfMemory?: true;
   /** The last health check of a task that is unhealthy, or that is starting and has not passed a check yet. */

@@ -139,6 +139,8 @@ export interface Orchestration {
   readonly runningAt?: string;
   /** Set on an update's new task until it listens on one of these ports. Its node keeps it `starting` meanwhile. */
   readonly awaitedPorts?: AwaitedPorts;
+  /** Set on an update's new task if no old task listens on a port that its image exposes. Its node does not wait for one. */
+  readonly followsWorkers?: true;
 }
 
 export interface AwaitedPorts {

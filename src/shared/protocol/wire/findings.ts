@@ -70,6 +70,7 @@ export function decodeFindings(message: TaskFindingsMessage): TaskFindings {
     ...decodeProblems(message),
     ...defined({
       listening: listening && decodeListening(listening),
+      isWorker: message.isWorker || undefined,
       outOfMemory: outOfMemory || undefined,
       failedCheck: failedCheck && {
         exitCode: failedCheck.exitCode,
