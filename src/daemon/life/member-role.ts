@@ -27,7 +27,6 @@ import {
   NO_LEADER_SESSION,
 } from "../../node/agent/session/agent-session.ts";
 import { ManagerSearch } from "../../node/agent/session/manager-search.ts";
-import { SECRETS_DIRECTORY } from "../../node/agent/tasks/task-files.ts";
 import { PeerDiagnosis } from "../../node/agent/tunnel/peer-diagnosis.ts";
 import { tunnelAnswers } from "../../node/agent/tunnel/tunnel-probe.ts";
 import type { Datapath, NodeNAT } from "../../node/datapath/index.ts";
@@ -44,6 +43,7 @@ import type { HttpProxy } from "../../node/proxy/proxy.ts";
 import { CertificateRenewer } from "../../shared/certificates/certificate-renewer.ts";
 import type { NodeCertificates } from "../../shared/certificates/node-certificates.ts";
 import type { Network, NodeRole } from "../../shared/cluster/objects.ts";
+import { SECRETS_DIRECTORY } from "../../shared/cluster/tasks/secrets-directory.ts";
 import type { GossipReport } from "../../shared/mesh/gossip-report.ts";
 import type { Plugins } from "../../shared/plugins/plugins.ts";
 import type { TaskAccess } from "../../shared/protocol/assignment.ts";

@@ -12,7 +12,6 @@ import { DISCOVERY_SOCKET, engineSocketOf } from "../../base/net/engine-socket.t
 import { nftIn } from "../../kernel/nft/open-nft.ts";
 import { LEGO_DIRECTORY } from "../../manager/acme/lego.ts";
 import { readRecordedContainers } from "../../node/agent/tasks/recorded-containers.ts";
-import { SECRETS_DIRECTORY } from "../../node/agent/tasks/task-files.ts";
 import { openDatapath } from "../../node/datapath/index.ts";
 import { DockerEngine } from "../../node/engine/docker/docker-engine.ts";
 import { HandoverTables } from "../../node/floating/flows/tables.ts";
@@ -22,6 +21,7 @@ import { ensureKeeper } from "../../node/keeper/launch.ts";
 import { KEEPER_SOCKET, PLUGIN_SOCKET } from "../../node/keeper/protocol.ts";
 import { answers } from "../../node/keeper/unix-listener.ts";
 import { removeProxy } from "../../node/proxy/process-files.ts";
+import { SECRETS_DIRECTORY } from "../../shared/cluster/tasks/secrets-directory.ts";
 import { DockerSocket } from "../host/docker-socket.ts";
 import { REPLACED_STORE } from "./repair-replica.ts";
 

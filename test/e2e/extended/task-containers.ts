@@ -63,8 +63,16 @@ export function taskContainers(swarmOf: () => Swarm): void {
     await until(isGone, { what: "the secret's file to be removed" });
     assert.match((await worker.docker(["start", id])).stderr, /\/run\/weft\/secrets/);
     assert.equal(await worker.engineOk(["logs", id]), "password=sesame\n");
-    const copy = 'docker export "$0" | tar -xO dump';
-    assert.equal(await worker.execOk(["sh", "-c", copy, id]), "evidence\n");
+    const here = await worker.docker(["cp", `${id}:/dump`, "-"]);
+    const relayed = await swarm.manager.docker(["cp", "crashed.1:/dump", "-"]);
+    for (const { stderr } of [here, relayed])
+      assert.match(stderr, /secrets and configs are deleted.* On n2, /);
+    const [, copy, shell = ""] =
+      /'(docker export .*?)'.*'(docker run .*?)'/.exec(here.stderr) ?? [];
+    const run = (script: string) => worker.execOk(["sh", "-ec", `cd "$(mktemp -d)"; ${script}`]);
+    assert.equal(await run(`${copy}; cat dump`), "evidence\n");
+    assert.equal(await run(`${shell.replace(" -it", "")} cat /data/report`), "report\n");
+    assert.match((await worker.docker(["start", id])).stderr, /\/run\/weft\/secrets/);
   }
 
   before(async () => {
@@ -154,12 +162,12 @@ export function taskContainers(swarmOf: () => Swarm): void {
     await swarm.manager.dockerOk(["secret", "create", "password", "-"], { stdin: "sesame" });
     await swarm.docker(
       ...["service", "create", "--detach", "--no-resolve-image", "--name=crashed", ...ON_WORKER],
-      ...["--secret=password", "--restart-condition=none"],
+      ...["--secret=password", "--mount=type=volume,target=/data", "--restart-condition=none"],
       ...[
         "busybox",
         "sh",
         "-c",
-        "echo password=$(cat /run/secrets/password); echo evidence >/dump; exit 1",
+        "echo password=$(cat /run/secrets/password); echo evidence >/dump; echo report >/data/report; exit 1",
       ],
     );
     const hasFailed = async () => (await swarm.tasks("crashed"))[0]?.Status.State === "failed";

@@ -18,6 +18,7 @@ import { clientSocketOf } from "../request/client-socket.ts";
 import { readBody, sendError, sendJson } from "../request/http.ts";
 import { encodeService, withDefaults } from "../services/service-view.ts";
 import { describeTask } from "../services/tasks.ts";
+import { refuseCopyOfEnded } from "./ended-copies.ts";
 import { clientOf, programOf } from "./exec-record.ts";
 import { isLocalContainer, namesakeOf, refuseNameAsID } from "./local-names.ts";
 import { type Operation, operationOf, urlOf } from "./operations.ts";
@@ -58,14 +59,15 @@ export class TaskRelay {
   async answer(request: IncomingMessage, response: ServerResponse): Promise<boolean> {
     const operation = operationOf(request);
     const snapshot = this.#context.backend.manager()?.store.view();
-    if (snapshot === undefined) return false;
+    const { engine } = this.#context;
     try {
-      if (operation !== undefined) {
+      if (operation !== undefined && snapshot !== undefined) {
         const exchange = { request, response, operation, snapshot };
         if (await (operation.isOfExec ? this.#forExec(exchange) : this.#forContainer(exchange)))
           return true;
       }
-      await refuseNameAsID(this.#context.engine, snapshot, request.url ?? "");
+      if (snapshot !== undefined) await refuseNameAsID(engine, snapshot, request.url ?? "");
+      if (operation !== undefined) await refuseCopyOfEnded(engine, request, operation);
       return false;
     } catch (error) {
       sendError(response, error);

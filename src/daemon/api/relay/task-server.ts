@@ -12,6 +12,7 @@ import { type EngineVersionCache, nearestVersion } from "../engine/engine-versio
 import { inspectContainer } from "../networks/containers.ts";
 import { type ApiContext, passOn } from "../request/call.ts";
 import { MAX_HEADER_BYTES, sendError, sendJson } from "../request/http.ts";
+import { refuseCopyOfEnded } from "./ended-copies.ts";
 import { type Operation, operationOf, urlOf } from "./operations.ts";
 import { taskVolumes } from "./task-volumes.ts";
 
@@ -61,6 +62,7 @@ export class TaskServer {
     const operation = await this.#allowed(request, containerID);
     if (operation.path === "/containers/:id/volumes")
       return sendJson(response, 200, await taskVolumes(this.#context.engine, containerID));
+    await refuseCopyOfEnded(this.#context.engine, request, operation);
     const handle = operation.path === "/containers/:id/json" ? inspectContainer : passOn;
     const answer = await handle({
       context: this.#context,

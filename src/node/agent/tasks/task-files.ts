@@ -15,9 +15,6 @@ import type { TemplateNode } from "../../../shared/cluster/tasks/template.ts";
 import type { Payloads } from "../../../shared/protocol/assignment.ts";
 import type { ContainerMount, Engine, FileOwner } from "../../engine/engine.ts";
 
-/** Readable by root only, on a file system in memory. */
-export const SECRETS_DIRECTORY = "/run/weft/secrets";
-
 const DIRECTORY_MODE = 0o700;
 const PERMISSIONS = 0o777;
 /** Suffix of a directory that is being written. It is renamed when it is complete. */
