@@ -44,7 +44,13 @@ export function nextJobStatus(
   const known = keepsTimes ? jobStatus.schedule : undefined;
   const handledUntil = known?.handledUntil ?? now;
   if (!isRollback && spec.taskTemplate.forceUpdate > before.taskTemplate.forceUpdate) {
-    return { ...jobStatus, ...again, schedule: { handledUntil, run: "open", isForced: true } };
+    // A time in the future comes from a clock that was ahead, and would stop the schedule.
+    const since = Date.parse(handledUntil) > Date.parse(now) ? now : handledUntil;
+    return {
+      ...jobStatus,
+      ...again,
+      schedule: { handledUntil: since, run: "open", isForced: true },
+    };
   }
   const { isForced: _isForced, ...kept } = known ?? { handledUntil, run: runOf(snapshot, service) };
   return { ...jobStatus, schedule: kept };

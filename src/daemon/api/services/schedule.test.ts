@@ -157,6 +157,36 @@ test("a clock that is set back repeats no run, unless it was wrong by more than 
   assert.deepEqual(job.starts.slice(2), ["30T03:00"]);
 });
 
+test("a corrected clock that stops the schedule is a problem, until --force or its time ends it", async () => {
+  await using job = await withJob(specOf({ "weft.schedule": "*/10 * * * *" }));
+  const aheadAndBack = async () => {
+    job.cluster.clock.set(2 * HOUR);
+    await job.cluster.advance(MINUTE);
+    job.cluster.clock.set(-2 * HOUR);
+  };
+  await aheadAndBack();
+  const { condition, causes } = job.diagnosis();
+  assert.equal(condition, "warning");
+  assert.match(causes[0]?.problem ?? "", /clock .* does not run until 2027-01-01 02:40 \(UTC\)/);
+  assert.match(causes[0]?.fix ?? "", /docker service update --force job/);
+  await job.force();
+  await job.cluster.advance(9 * MINUTE);
+  assert.deepEqual(job.starts.slice(1), ["01T00:31", "01T00:40"]);
+  assert.deepEqual(job.diagnosis().causes, []);
+  await aheadAndBack();
+  await job.halfHours(4);
+  assert.deepEqual(job.diagnosis().causes, []);
+});
+
+test("a clock that is set back by seconds, or past no scheduled time, is no problem", async () => {
+  await using job = await withJob(specOf(HOURLY));
+  job.cluster.clock.set(-20 * MINUTE);
+  assert.deepEqual(job.diagnosis().causes, []);
+  await job.cluster.advance(50 * MINUTE);
+  job.cluster.clock.set(-5_000);
+  assert.deepEqual([job.starts, job.diagnosis().causes], [["01T01:00"], []]);
+});
+
 test("of several missed times one is made up, within the deadline", async () => {
   await using job = await withJob(specOf({ ...HOURLY, "weft.schedule.deadline": "10m" }));
   job.cluster.clock.set(5 * HOUR + 35 * MINUTE);

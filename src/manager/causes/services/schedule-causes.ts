@@ -1,5 +1,6 @@
 /** The runs of a job with a schedule: the last and the next one, and a time that was skipped. */
 
+import { command } from "../../../base/text/shell-command.ts";
 import { timeText } from "../../../base/time-zones/time-zone.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import { scheduleOf } from "../../../shared/cluster/services/schedule.ts";
@@ -28,8 +29,32 @@ const SKIPPED = {
   },
 } as const;
 
+/** The clocks of two leaders may differ by this much without a warning. */
+const CLOCK_DIFFERENCE_MS = 60_000;
+
+export function scheduleCauses(subject: Subject): readonly Cause[] {
+  return [...clockCauses(subject), ...skipCauses(subject)];
+}
+
+/** No time is repeated, so a clock that was ahead stops the schedule until it reaches its earlier time. */
+function clockCauses({ service: { jobStatus, spec }, nowMs }: Subject): readonly Cause[] {
+  if (jobStatus?.schedule === undefined) return [];
+  const handledMs = Date.parse(jobStatus.schedule.handledUntil);
+  if (handledMs <= nowMs + CLOCK_DIFFERENCE_MS) return [];
+  const { zone, nextAfter } = scheduleOf(spec.labels);
+  if (nextAfter(nowMs) > handledMs) return [];
+  return [
+    cause({
+      kind: "skipped-run",
+      severity: "warning",
+      problem: `the leader's clock was set back, or an earlier leader's was ahead, so the job does not run until ${timeText(nextAfter(handledMs), zone)} (${zone})`,
+      fix: `If the clock is right, ${command("docker", "service", "update", "--force", spec.name)} runs the job, and continues its schedule from now.`,
+    }),
+  ];
+}
+
 /** The warning stays until the next run. */
-export function scheduleCauses({ service }: Subject): readonly Cause[] {
+function skipCauses({ service }: Subject): readonly Cause[] {
   const skipped = service.jobStatus?.schedule?.skipped;
   if (skipped === undefined) return [];
   return [cause({ kind: "skipped-run", severity: "warning", ...SKIPPED[skipped] })];
