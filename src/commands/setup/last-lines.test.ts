@@ -32,7 +32,7 @@ test("the lines remove what would keep the context from working", () => {
   const machine = { overrides: ["DOCKER_HOST", "WEFT_HOST"], missingCLI: "install it" };
   assert.match(
     linesFor("alias", machine, "ada"),
-    /install it[^]*ssh -n alias sudo usermod -aG docker ada\n +unset DOCKER_HOST WEFT_HOST\n[^]*ssh-add/,
+    /install it[^]*ssh -n alias sudo usermod -aG docker ada\n +ssh -O stop alias .*\n +unset DOCKER_HOST WEFT_HOST\n[^]*ssh-add/,
   );
   assert.doesNotMatch(linesFor("root@n1"), /usermod|unset|nstall/);
 });

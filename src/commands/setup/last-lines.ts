@@ -25,20 +25,7 @@ export function lastLines(manager: Manager, machine: UserMachine): string {
     .replace(/(?<=^|@)[\da-f]*:[\da-f]*:[\da-f:]*$/i, "[$&]");
   const url = `ssh://${login}${isSocketSwitched || nodeID === "" ? "" : API_SOCKET}`;
   const commands = [
-    ...(userOutsideGroup === ""
-      ? []
-      : [
-          commandLine(
-            "ssh",
-            "-n",
-            destination,
-            "sudo",
-            "usermod",
-            "-aG",
-            "docker",
-            userOutsideGroup,
-          ),
-        ]),
+    ...(userOutsideGroup === "" ? [] : groupLines(destination, userOutsideGroup)),
     ...(overrides.length === 0 ? [] : [`unset ${overrides.join(" ")}`]),
     contextLine(contextNameOf(login), url, machine),
     ...(binDirectory === undefined ? [] : [`export PATH=${quoted(binDirectory)}:"$PATH"`]),
@@ -50,6 +37,14 @@ export function lastLines(manager: Manager, machine: UserMachine): string {
     ...commands.map((line) => `  ${line}`),
     "Docker's CLI cannot ask for a passphrase. If your key has one, run 'ssh-add' first.",
   ].join("\n");
+}
+
+/** A login that the user's SSH settings keep has the old groups. The second command fails without such a login. */
+function groupLines(destination: string, user: string): readonly string[] {
+  return [
+    commandLine("ssh", "-n", destination, "sudo", "usermod", "-aG", "docker", user),
+    `${commandLine("ssh", "-O", "stop", destination)} 2>/dev/null || true`,
+  ];
 }
 
 /** Two clusters may have the same host names, but this machine reaches them under different ones. */

@@ -124,10 +124,20 @@ Host kept
   ControlMaster auto
   ControlPath ~/.ssh/%C
   ControlPersist 1m
+Host slow
+  HostName n1
+  User root
+  ControlMaster auto
+  ControlPath ~/.ssh/slow
+  ControlPersist 1m
+  ProxyCommand sh -c 'sleep 11; exec socat - TCP:%h:22'
 `,
     );
     assert.match(await laptop.sh("weft nodes --host ssh://inner"), / n1 +leader/);
-    const thrice = "export DOCKER_HOST=ssh://kept; weft nodes; docker node ls; weft nodes";
+    // The two logins overlap, and take as long as a jump host's passphrase may.
+    const pair = "seq 2 | xargs -P 2 -I@ timeout 90 weft nodes --host ssh://slow";
+    assert.equal((await laptop.sh(pair)).match(/ n1 +leader/g)?.length, 2);
+    const thrice = "export DOCKER_HOST=ssh://kept; docker node ls; weft nodes; weft nodes";
     assert.equal(await loginsOf(() => laptop.sh(thrice)), 1);
     assert.doesNotMatch(await laptop.sh("ss -xl"), /weft-/);
     await laptop.sh("ssh -O exit kept; rm .ssh/config");
@@ -140,9 +150,22 @@ Host kept
     await laptop.sh("ssh-keygen -qp -P passphrase -N '' -f .ssh/id_ed25519");
     await n1.execOk(["useradd", "--no-log-init", "--home-dir=/", "--shell=/bin/sh", "bob"]);
     const asBob = "weft nodes --host ssh://bob@n1";
-    await fails(asBob, 1, /On n1, 'sudo usermod -aG docker bob'/);
+    // A shared login keeps the groups with which it began.
+    await laptop.write(
+      ".ssh/config",
+      "ControlMaster auto\nControlPath ~/.ssh/%C\nControlPersist 1m",
+    );
+    await laptop.sh("ssh bob@n1 true");
+    await fails(asBob, 1, /On n1, 'sudo usermod -aG docker bob'.*'ssh -O stop bob@n1'/);
     await n1.execOk(["usermod", "-aG", "docker", "bob"]);
-    assert.match(await laptop.sh(asBob), / n1 +leader/);
+    const text = lastLines(
+      { destination: "bob@n1", nodeID: "", isSocketSwitched: true, userOutsideGroup: "bob" },
+      { overrides: [], contextAddress: () => undefined },
+    );
+    // The lab's hosts have no sudo.
+    const pasted = text.match(/^ +ssh (?!.*sudo).*/gm)?.join("\n") ?? "";
+    assert.match(await laptop.sh(`${pasted}\n${asBob}`), / n1 +leader/);
+    await laptop.sh(`rm .ssh/config\n${pasted}`);
   });
 
   it("outlasts a crash of the daemon with its first login", async () => {

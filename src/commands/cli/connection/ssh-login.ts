@@ -14,9 +14,12 @@ import { destinationOf, type SshTarget } from "./ssh-target.ts";
 
 /** ssh takes the first value of an option, so these override the user's settings for an interactive session. */
 const OVERRIDES = ["RemoteCommand=none", "ClearAllForwardings=yes", "PermitLocalCommand=no"];
-/** These hold unless the user has set them. A host that is off then fails soon, and so does a login that has lost it. */
+/**
+ * These hold unless the user has set them. A host that is off then fails, and so does a login that has lost it. The first
+ * limit is that of Docker's CLI, and includes the time in which a user types a jump host's passphrase.
+ */
 const DEFAULTS = [
-  { name: "connecttimeout", unset: "none", value: "10" },
+  { name: "connecttimeout", unset: "none", value: "30" },
   { name: "serveraliveinterval", unset: "0", value: "10" },
 ];
 /** A ProxyCommand may keep ssh's output open. Messages that come later than this after ssh's end are lost. */
@@ -50,19 +53,15 @@ export class SshLogin {
     const setting = (name: string) => new RegExp(`^${name} (.*)`, "m").exec(stdout)?.[1] ?? "none";
     const usersPath = setting("controlpath");
     const isShared = usersPath !== "none" && (await isMasterAt(usersPath));
-    // A user with ControlPersist wants the login to stay for the next command.
-    const isKept =
-      usersPath !== "none" &&
-      setting("controlmaster") === "auto" &&
-      setting("controlpersist") !== "no";
-    const control = isShared || isKept ? usersPath : join(this.#directory, "ssh");
+    // Two commands at once would both start a master at the user's path, and the second would never end.
+    const control = isShared ? usersPath : join(this.#directory, "ssh");
     if (!isShared) {
       const options = [
         ...OVERRIDES,
         ...DEFAULTS.flatMap(({ name, unset, value }) =>
           setting(name) === unset ? `${name}=${value}` : [],
         ),
-        ...(isKept ? [] : ["ControlMaster=auto", "ControlPersist=yes", `ControlPath=${control}`]),
+        ...["ControlMaster=auto", "ControlPersist=yes", `ControlPath=${control}`],
       ];
       // With ControlPersist, ssh goes into the background after the login.
       const login = await ssh(["-N", ...options.flatMap((one) => ["-o", one]), ...destination]);

@@ -53,7 +53,7 @@ export function sessionProblem(target: SshTarget, greeting: Failure): string {
   if (isSessionRefused(greeting))
     return `sshd forbids forwarding, and has no session left for this command.\n${there} raise MaxSessions in /etc/ssh/sshd_config, or allow forwarding`;
   if (/connect: permission denied/.test(printed))
-    return `only root and the group docker may use Weft.\n${there} ${groupAdvice(user)}`;
+    return `only root and the group docker may use Weft.\n${there} ${groupAdvice(user)}. If your SSH settings keep a login, end it here with ${command("ssh", "-O", "stop", ...destinationOf(target))}`;
   if (/docker.*not found|Unknown command.*docker/.test(printed))
     return `${printed}\n${there} check 'systemctl status weft'. If sshd forbids forwarding, install Docker's CLI there`;
   // systemd accepts a connection to a stopped daemon, and closes it.
