@@ -1,6 +1,7 @@
 /** The answer of `/weft/overview`. */
 
 import type { FloatingAddressAnswer } from "../mesh/floating-answer.ts";
+import type { ReleaseAnswer } from "../stacks/stack-answers.ts";
 import type { CauseAnswer, Condition } from "./cause-answer.ts";
 
 export interface OverviewAnswer {
@@ -9,6 +10,8 @@ export interface OverviewAnswer {
   readonly Nodes: readonly OverviewNode[];
   readonly Services: readonly OverviewService[];
   readonly Tasks: readonly OverviewTask[];
+  /** The newest release of each stack that has one, by the stack's name. Absent for none. */
+  readonly Releases?: Readonly<Record<string, OverviewRelease>>;
   /** Counters since each daemon's start, by node ID and port ("tcp/8080"): connections, and bytes in both directions. */
   readonly Traffic: Readonly<Record<string, Readonly<Record<string, readonly [number, number]>>>>;
   /** Counters of the nodes' proxies, by node ID and service ID. Absent while no proxy runs. */
@@ -17,6 +20,13 @@ export interface OverviewAnswer {
   readonly History?: readonly OverviewHistoryStep[];
   /** Updates and node failures of the last 15 minutes, as far as this manager remembers them. */
   readonly Marks: readonly OverviewMark[];
+}
+
+export interface OverviewRelease extends Pick<ReleaseAnswer, "Number" | "Result"> {
+  /** When it got its result, or else when it began. */
+  readonly Since: string;
+  /** The release whose versions the services have. Absent if other commands have changed them. */
+  readonly Running?: number;
 }
 
 export interface OverviewRequests {

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { defined } from "../../../../base/data/defined.ts";
+import { putRelease } from "../../../../manager/store/records/releases.ts";
 import { createMemoryStore } from "../../../../manager/store/testing/memory-store.ts";
 import {
   makeNode,
@@ -84,6 +85,40 @@ it("shows nodes, services and tasks, and what each node's ports carried", async 
   assert.deepEqual(overview.Traffic, {
     n1: { "tcp/80": [4, 200], "tcp/443": [2, 100] },
     older: {},
+  });
+  await store.close();
+});
+
+it("shows each stack's newest release, and the release that runs", async () => {
+  const store = createMemoryStore();
+  const labels = { "com.docker.stack.namespace": "shop" };
+  const web = (image: string) => {
+    const service = makeService({ id: "web", name: "web", task: { containerSpec: { image } } });
+    return { ...service, spec: { ...service.spec, labels } };
+  };
+  const [createdAt, at] = ["2026-01-01T11:00:00Z", "2026-01-01T11:01:00Z"];
+  const origin = { stack: "shop", user: "ada@laptop", files: [], createdAt };
+  const shown = () => overviewOf(store.view(), new Map(), NOW).Releases;
+  await store.update((tx) => {
+    tx.put("service", web("web:1"));
+    putRelease(tx, {
+      ...origin,
+      number: 1,
+      specs: [web("web:1").spec],
+      state: { kind: "good", at },
+    });
+  });
+  assert.deepEqual(shown(), { shop: { Number: 1, Result: "good", Since: at, Running: 1 } });
+  await store.update((tx) =>
+    putRelease(tx, {
+      ...origin,
+      number: 2,
+      specs: [web("web:2").spec],
+      state: { kind: "under way", way: { services: [], payloads: [] } },
+    }),
+  );
+  assert.deepEqual(shown(), {
+    shop: { Number: 2, Result: "under way", Since: createdAt, Running: 1 },
   });
   await store.close();
 });

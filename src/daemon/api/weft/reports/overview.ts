@@ -9,6 +9,8 @@ import { nodeCauses } from "../../../../manager/causes/nodes/node-causes.ts";
 import { scalingLines } from "../../../../manager/causes/services/scale-causes.ts";
 import { restartsOfTask } from "../../../../manager/orchestrator/slots/restart-counts.ts";
 import { isCanary } from "../../../../manager/orchestrator/slots/slots.ts";
+import { runningRelease } from "../../../../manager/releases/running-release.ts";
+import { releasesIn } from "../../../../manager/store/records/releases.ts";
 import type { Snapshot } from "../../../../manager/store/store.ts";
 import { publishedPorts } from "../../../../shared/cluster/networks/predefined-networks.ts";
 import { presenceOf } from "../../../../shared/cluster/nodes/node-state.ts";
@@ -38,6 +40,7 @@ import type {
   OverviewHistoryStep,
   OverviewMark,
   OverviewNode,
+  OverviewRelease,
   OverviewService,
   OverviewTask,
 } from "./overview-answer.ts";
@@ -101,7 +104,22 @@ export function overviewOf(
       ]),
     ),
     ...requestsOf(kernels),
+    ...newestReleases(snapshot),
   };
+}
+
+function newestReleases(snapshot: Snapshot): Pick<OverviewAnswer, "Releases"> {
+  const newest = [...releasesIn(snapshot).values()].flatMap((releases) => releases.slice(-1));
+  const stacks = newest.map(({ stack, number, state, createdAt }): [string, OverviewRelease] => [
+    stack,
+    {
+      Number: number,
+      Result: state.kind,
+      Since: state.kind === "under way" ? createdAt : state.at,
+      ...defined({ Running: runningRelease(snapshot, stack)?.number }),
+    },
+  ]);
+  return stacks.length === 0 ? {} : { Releases: Object.fromEntries(stacks) };
 }
 
 function requestsOf(kernels: ReadonlyMap<string, KernelMesh>): Pick<OverviewAnswer, "Requests"> {
