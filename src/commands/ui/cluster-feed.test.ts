@@ -3,7 +3,8 @@ import { test } from "node:test";
 import { FakeClock } from "../../base/testing/fake-clock.ts";
 import type { OverviewAnswer } from "../../daemon/api/weft/reports/overview-answer.ts";
 import { ClusterFeed, carriedSince } from "./cluster-feed.ts";
-import { aCause, aService } from "./testing/ui-objects.ts";
+import { pointsOf } from "./page/chart-points.ts";
+import { aCause, aNode, aService } from "./testing/ui-objects.ts";
 import type { FeedMessage } from "./ui-state.ts";
 
 const turn = () => new Promise<void>((resolve) => setImmediate(resolve));
@@ -103,6 +104,60 @@ test("counters that begin anew, and those of a node that is new here, add nothin
     n3: { "tcp/80": [100, 1_000] },
   } as const;
   assert.deepEqual(carriedSince(before, now), { "tcp/80": [3, 40], "tcp/443": [1, 10] });
+});
+
+/** The chart of two nodes with 5 connections a second each, after three minutes. The second minute is disturbed. */
+async function chartWith(disturbed: (answer: Partial<OverviewAnswer>) => Partial<OverviewAnswer>) {
+  let second = 0;
+  const { clock, feed } = feedOf(() => {
+    const counters = { "tcp/80": [5 * second, 0] } as const;
+    const Nodes = [aNode("n1"), aNode("n2")];
+    const answer = { At: second * 1_000, Nodes, Traffic: { n1: counters, n2: counters } };
+    return second >= 60 && second < 120 ? disturbed(answer) : answer;
+  });
+  feed.follow(() => {});
+  await turn();
+  while (++second < 180) {
+    clock.advance(1_000);
+    await turn();
+  }
+  const seen: FeedMessage[] = [];
+  feed.follow((message) => seen.push(message));
+  const { at: now, steps } = seen.find((one) => one.kind === "state")?.state ?? assert.fail();
+  return pointsOf({ now, steps, ports: ["tcp/80"], field: 0 })[1]
+    .slice(-13)
+    .map((rate) => rate ?? "-")
+    .join(" ");
+}
+
+test("a chart has a gap where the daemon or a node did not answer, and no peak after it", async () => {
+  const withoutN2 = ({ Traffic, ...rest }: Partial<OverviewAnswer>) => ({
+    ...rest,
+    Traffic: { n1: Traffic?.["n1"] ?? {} },
+  });
+  const gap = "- 10 10 10 10 - - - - 10 10 10 10";
+  assert.equal(await chartWith(() => assert.fail("away")), gap);
+  assert.equal(await chartWith(withoutN2), gap);
+  assert.equal(await chartWith((answer) => ({ ...answer, At: 59_000 })), gap);
+  const Nodes = [aNode("n1"), aNode("n2", { State: "down" })];
+  assert.equal(
+    await chartWith((answer) => ({ ...withoutN2(answer), Nodes })),
+    "- 10 10 10 10 5 5 5 5 10 10 10 10",
+  );
+});
+
+test("a chart begins with the nodes' first step, and a later step without traffic is 0", async () => {
+  const History = [15_000, 45_000].map((At) => ({ At, Ports: { "tcp/80": [30, 0] } as const }));
+  const seen: FeedMessage[] = [];
+  feedOf(() => ({ At: 50_000, History })).feed.follow((message) => seen.push(message));
+  await turn();
+  const { at: now, steps } = seen.find((one) => one.kind === "state")?.state ?? assert.fail();
+  assert.deepEqual(pointsOf({ now, steps, ports: ["tcp/80"], field: 0 })[1].slice(-4), [
+    null,
+    2,
+    0,
+    6,
+  ]);
 });
 
 test("a cause has its log lines, except with --no-logs and on a worker", async () => {

@@ -7,6 +7,7 @@ import type { Clock, Timer } from "../../base/clock.ts";
 import { messageOf } from "../../base/errors.ts";
 import type { OverviewAnswer } from "../../daemon/api/weft/reports/overview-answer.ts";
 import type { StatsAnswer } from "../../daemon/api/weft/reports/stats-answer.ts";
+import { HISTORY_STEP_MS } from "../../shared/mesh/traffic-history.ts";
 import { withOutputs } from "./cause-outputs.ts";
 import { countersOf, isRequestKey } from "./request-counts.ts";
 import {
@@ -24,6 +25,8 @@ import {
 
 const OVERVIEW_PERIOD_MS = 1_000;
 const USAGE_PERIOD_MS = 5_000;
+/** After a longer time between two answers, the traffic in between counts as unknown. */
+const READING_GAP_MS_MAX = 8_000;
 
 type Listener = (message: FeedMessage) => void;
 type Counters = OverviewAnswer["Traffic"];
@@ -85,6 +88,7 @@ export class ClusterFeed {
     } catch (error) {
       if (signal.aborted) return;
       this.#problem = messageOf(error);
+      this.#counters = {};
       this.#publish({ kind: "problem", message: this.#problem });
     }
   }
@@ -102,20 +106,25 @@ export class ClusterFeed {
   #take(overview: OverviewAnswer): void {
     const before = this.#state;
     const counters = countersOf(overview);
-    const carried = carriedSince(this.#counters, counters);
+    const earlier = this.#counters;
     this.#counters = counters;
+    const now = stateOf(overview, this.#components.showsLogs);
     if (before === undefined) {
-      this.#state = stateOf(overview);
-      return this.#publish({ kind: "state", state: this.#state });
+      this.#state = now;
+      return this.#publish({ kind: "state", state: now });
     }
-    const now = stateOf(overview);
+    // Another leader's clock can be behind.
+    const isNext = now.at > before.at && now.at - before.at <= READING_GAP_MS_MAX;
+    const isKnown = isNext && isComplete(earlier, overview) && isComplete(counters, overview);
     const change: UIChange = {
       at: overview.At,
       ...differing("nodes", before.nodes, now.nodes),
       ...differing("services", before.services, now.services),
       ...differing("tasks", before.tasks, now.tasks),
+      ...differing("releases", before.releases, now.releases),
       ...(JSON.stringify(before.marks) === JSON.stringify(now.marks) ? {} : { marks: now.marks }),
-      carried,
+      silentNodes: now.silentNodes,
+      carried: isKnown ? carriedSince(earlier, counters) : null,
     };
     this.#state = applyChange(before, change);
     this.#publish({ kind: "change", change });
@@ -143,7 +152,7 @@ function usageOf({ Nodes, Services, Tasks }: StatsAnswer): ClusterUsage {
   return { nodes: byID(Nodes), services: byID(Services), tasks: byID(Tasks) };
 }
 
-function differing<Name extends "nodes" | "services" | "tasks">(
+function differing<Name extends "nodes" | "services" | "tasks" | "releases">(
   name: Name,
   before: UIState[Name],
   after: UIState[Name],
@@ -152,17 +161,36 @@ function differing<Name extends "nodes" | "services" | "tasks">(
   return changes === undefined ? {} : { [name]: changes };
 }
 
-function stateOf({ At, Nodes, Services, Tasks, Marks, History = [] }: OverviewAnswer): UIState {
+function stateOf(overview: OverviewAnswer, showsLogs: boolean): UIState {
+  const { At, Nodes, Services, Tasks, Releases = {}, Marks, Traffic } = overview;
   return {
     at: At,
     openedAt: At,
     nodes: byID(Nodes),
     services: byID(Services),
     tasks: byID(Tasks),
+    releases: Releases,
     marks: Marks,
-    steps: History.map((step): TrafficStep => ({ at: step.At, ports: step.Ports })),
-    rates: {},
+    silentNodes: Nodes.map(({ ID }) => ID).filter((id) => !(id in Traffic)),
+    steps: isComplete(Traffic, overview) ? stepsOf(overview) : [],
+    rates: null,
+    showsLogs,
   };
+}
+
+/** Whether the counters are those of the whole cluster. A node that is down has no clients. */
+function isComplete(counters: Counters, { Nodes }: OverviewAnswer): boolean {
+  return Nodes.every(({ ID, State }) => ID in counters || State === "down");
+}
+
+/** The history leaves out steps without traffic. Before its first step, the daemons may not have run. */
+function stepsOf({ At, History = [] }: OverviewAnswer): readonly TrafficStep[] {
+  const byTime = new Map(History.map((step) => [step.At, step.Ports]));
+  const steps: TrafficStep[] = [];
+  for (let at = History[0]?.At ?? At; at < At; at += HISTORY_STEP_MS) {
+    steps.push({ at, countedMs: Math.min(HISTORY_STEP_MS, At - at), ports: byTime.get(at) ?? {} });
+  }
+  return steps;
 }
 
 function byID<T extends { readonly ID: string }>(all: readonly T[]): ByID<T> {

@@ -15,7 +15,7 @@ test("the page sums the new requests of all nodes, and names their statuses and 
   const slowest = [...Array<number>(11).fill(0), 2];
   const ports = carriedSince(counters(10, 0, first), counters(108, 2, [60, 0, 48, ...slowest]));
   assert.deepEqual(ports[requestKey("s1")], [200, 0]);
-  const steps = [{ at: 0, ports }];
+  const steps = [{ at: 0, countedMs: 1_000, ports }];
   assert.equal(statusText("s1", steps), "2xx 196 · 5xx 4");
   assert.equal(latencyText("s1", steps), "50 % ≤ 1 ms · 90 % ≤ 5 ms · 99 % > 30 s");
   assert.deepEqual([statusText("s2", steps), latencyText("s2", steps)], ["", ""]);

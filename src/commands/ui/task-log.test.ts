@@ -40,7 +40,7 @@ test("a log's lines keep their stream and markup, and lose colours and control c
     "stderr: red a b",
     "stdout: ",
     "system: Error grabbing logs: node n2 is not available",
-    "The log has ended.",
+    "The log was interrupted.",
   ]);
 });
 
@@ -61,6 +61,7 @@ test("a flood is read at a thousand lines a second", async () => {
   );
   const messages = log[Symbol.asyncIterator]();
   for (let n = 0; n <= 1_000; n++) await messages.next();
+  assert.deepEqual((await messages.next()).value, { kind: "pause" });
   let late: LogMessage | undefined;
   const next = messages.next().then(({ value }) => (late = value));
   await new Promise(setImmediate);

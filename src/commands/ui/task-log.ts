@@ -3,11 +3,11 @@
 import { stripVTControlCharacters } from "node:util";
 import { type Clock, delay } from "../../base/clock.ts";
 import { defined } from "../../base/data/defined.ts";
-import { messageOf } from "../../base/errors.ts";
+import { messageOf, NotFoundError } from "../../base/errors.ts";
 import { demultiplex, terminalLines } from "../../node/engine/docker/log-frames.ts";
 import type { LogFrame } from "../../node/engine/engine.ts";
 import { isLogErrorLine, isWorkersRefusal } from "../../shared/cluster/stored-texts.ts";
-import type { LogLine, LogMessage } from "./ui-state.ts";
+import type { LogEnd, LogLine, LogMessage } from "./ui-state.ts";
 
 /** Asks the daemon for a stream; rejects with its message. */
 export type OpenLog = (path: string, signal: AbortSignal) => Promise<AsyncIterable<Uint8Array>>;
@@ -21,7 +21,7 @@ export interface LogComponents {
 const TAIL_LINES = { task: 500, service: 100 };
 /** The rest of a longer line is left out. */
 const LINE_CHARACTERS_MAX = 4_000;
-/** After this many lines the reading pauses, so a flood of lines loads neither the cluster nor the browser. */
+/** After this many lines within `PAUSE_MS` the reading pauses, so a flood of lines loads neither the cluster nor the browser. */
 const LINES_PER_PAUSE = 1_000;
 const PAUSE_MS = 1_000;
 
@@ -36,8 +36,8 @@ export async function* followLog(
   { of, id }: { readonly of: "task" | "service"; readonly id: string },
   signal: AbortSignal,
 ): AsyncIterable<LogMessage> {
-  if (openLog === undefined) return yield end("Logs are off: 'weft ui' runs with --no-logs.");
-  if (!ID.test(id)) return yield end(`The address names no ${of}.`);
+  if (openLog === undefined) return yield finalEnd("Logs are off: 'weft ui' runs with --no-logs.");
+  if (!ID.test(id)) return yield finalEnd(`The address names no ${of}.`);
   try {
     const query = `stdout=true&stderr=true&timestamps=true&follow=true&tail=${TAIL_LINES[of]}`;
     const answer = await openLog(
@@ -46,13 +46,19 @@ export async function* followLog(
     );
     yield { kind: "open" };
     let count = 0;
+    let dueAt = clock.monotonic() + PAUSE_MS;
     for await (const frame of framesOf(answer)) {
       yield { kind: "line", line: lineOf(frame) };
-      if (++count % LINES_PER_PAUSE === 0) await delay(clock, "log pause", PAUSE_MS, signal);
+      if (++count % LINES_PER_PAUSE !== 0) continue;
+      if (clock.monotonic() < dueAt) {
+        yield { kind: "pause" };
+        await delay(clock, "log pause", Math.max(0, dueAt - clock.monotonic()), signal);
+      }
+      dueAt = clock.monotonic() + PAUSE_MS;
     }
-    yield end("The log has ended.");
+    yield { kind: "end", reason: "The log was interrupted.", isFinal: false };
   } catch (error) {
-    yield end(reasonOf(messageOf(error)));
+    yield endAfter(error);
   }
 }
 
@@ -71,14 +77,18 @@ async function* framesOf(answer: AsyncIterable<Uint8Array>): AsyncIterable<LogFr
   yield* (first.value[0] ?? 0) <= STREAM_NUMBER_MAX ? demultiplex(all) : terminalLines(all);
 }
 
-function end(reason: string): LogMessage {
-  return { kind: "end", reason };
+function finalEnd(reason: string): LogEnd {
+  return { kind: "end", reason, isFinal: true };
 }
 
-function reasonOf(message: string): string {
-  return isWorkersRefusal(message)
-    ? "This page is served by a worker, and workers may not read logs. Run 'weft ui' on a manager."
-    : `The log cannot be read: ${message}`;
+function endAfter(error: unknown): LogEnd {
+  if (isWorkersRefusal(messageOf(error))) {
+    return finalEnd(
+      "This page is served by a worker, and workers may not read logs. Run 'weft ui' on a manager.",
+    );
+  }
+  const reason = `The log cannot be read: ${messageOf(error)}`;
+  return { kind: "end", reason, isFinal: error instanceof NotFoundError };
 }
 
 function lineOf({ stream, data }: LogFrame): LogLine {

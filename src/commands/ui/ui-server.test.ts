@@ -1,7 +1,10 @@
 import assert from "node:assert/strict";
-import { once } from "node:events";
+import { on, once } from "node:events";
+import type { IncomingMessage } from "node:http";
 import { PassThrough } from "node:stream";
 import { test } from "node:test";
+import { defined } from "../../base/data/defined.ts";
+import { request } from "../../base/net/node-http.ts";
 import { FakeClock } from "../../base/testing/fake-clock.ts";
 import { acceptedOffers } from "../../base/testing/tls-scan.ts";
 import type { TlsFiles } from "../../daemon/api/server/server.ts";
@@ -42,6 +45,17 @@ async function serving(run: Run, tls?: TlsFiles): Promise<void> {
   }
 }
 
+/** The status with which the server answers the request for a WebSocket. */
+async function upgradeStatus(url: string, origin?: string): Promise<number | undefined> {
+  const headers = { Connection: "Upgrade", Upgrade: "websocket", "Sec-WebSocket-Key": "a" };
+  const answer = await new Promise<IncomingMessage>((resolve, reject) => {
+    const asking = request(url, { headers: { ...headers, ...defined({ origin }) } }, resolve);
+    asking.on("upgrade", resolve).on("error", reject).end();
+  });
+  answer.socket.destroy();
+  return answer.statusCode;
+}
+
 test("nothing is answered without the token, and nothing but reads with it", () =>
   serving(async (address, asked) => {
     const { origin } = new URL(address);
@@ -55,6 +69,7 @@ test("nothing is answered without the token, and nothing but reads with it", () 
       "//",
     ]) {
       assert.equal((await fetch(origin + path)).status, 404, path);
+      assert.equal(await upgradeStatus(origin + path), 404, path);
     }
     assert.equal((await fetch(address, { method: "POST" })).status, 404);
     assert.equal((await fetch(`${address}services/create`)).status, 404);
@@ -79,19 +94,23 @@ test("another web site gets no data, even with the token", () =>
       }
       assert.equal((await fetch(address, { headers })).status, 200, "a link opens the page");
     }
+    for (const origin of ["http://example.com", "http://127.0.0.1:1", "null"]) {
+      for (const path of ["stream", "log?task=a"])
+        assert.equal(await upgradeStatus(address + path, origin), 403, origin);
+    }
     assert.deepEqual(asked, []);
+    assert.equal(await upgradeStatus(`${address}stream`, new URL(address).origin), 101);
   }));
 
 test("a log is followed until the page closes it", () =>
   serving(async (address, asked, log) => {
     log.write("2026-01-02T03:04:05.000000000Z ready\n");
-    const { body } = await fetch(`${address}log?task=abc`);
+    const socket = new WebSocket(`${address}log?task=abc`);
     const released = once(log, "close");
-    let received = "";
-    for await (const chunk of body ?? []) {
-      received += Buffer.from(chunk).toString();
-      if (received.includes('"text":"ready"')) break;
+    for await (const [{ data }] of on(socket, "message")) {
+      if (String(data).includes('"text":"ready"')) break;
     }
+    socket.close();
     await released;
     assert.match(String(asked), /^\/tasks\/abc\/logs\?.*follow=true&tail=500$/);
   }));
@@ -108,12 +127,14 @@ test("a question reaches the daemon as one value, and its refusal the page", () 
 
 test("the stream begins with the whole state", () =>
   serving(async (address) => {
-    const abort = new AbortController();
-    const response = await fetch(`${address}stream`, abort);
-    const reader = response.body?.getReader();
-    const { value } = (await reader?.read()) ?? {};
-    assert.match(Buffer.from(value ?? []).toString(), /^data: \{"kind":"state",.*\}\n\n/);
-    abort.abort();
+    const [{ data }] = await once(new WebSocket(`${address}stream`), "message");
+    assert.match(data, /^\{"kind":"state",.*\}$/);
+  }));
+
+test("the address without its last slash leads to the page, and keeps its query", () =>
+  serving(async (address) => {
+    const { url } = await fetch(`${address.slice(0, -1)}?sort=CPU`);
+    assert.equal(url, `${address}?sort=CPU`);
   }));
 
 test("the page accepts TLS 1.2 and 1.3, and no CBC cipher", async () => {

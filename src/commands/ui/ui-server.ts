@@ -9,6 +9,7 @@ import { once } from "node:events";
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import { createServer as createTlsServer } from "node:https";
 import type { AddressInfo } from "node:net";
+import type { Duplex } from "node:stream";
 import type { Clock } from "../../base/clock.ts";
 import { ConflictError, messageOf } from "../../base/errors.ts";
 import { createServer } from "../../base/net/node-http.ts";
@@ -21,7 +22,7 @@ import type { ClusterFeed } from "./cluster-feed.ts";
 import { readNodeLabels } from "./node-labels.ts";
 import { readSetup } from "./service-setup.ts";
 import { followLog, type OpenLog } from "./task-log.ts";
-import type { FeedMessage } from "./ui-state.ts";
+import { acceptWebSocket, closeWebSocket, sendMessage } from "./web-socket.ts";
 
 export interface UIServerComponents {
   readonly clock: Clock;
@@ -39,7 +40,7 @@ export interface Asset {
   readonly body: Buffer;
 }
 
-/** A page that is more than this many bytes behind is disconnected. The browser connects again. */
+/** A page that is more than this many bytes behind is disconnected. The page connects again. */
 const BACKLOG_BYTES_MAX = 8 * 1024 * 1024;
 
 const ON_WORKER = "Workers may not read them. Run 'weft ui' on a manager.";
@@ -60,6 +61,8 @@ export class UIServer {
   readonly #token = randomBytes(16).toString("base64url");
   readonly #server: Server;
   readonly #scheme: "http" | "https";
+  /** `closeAllConnections` leaves these out. */
+  readonly #webSockets = new Set<Duplex>();
 
   constructor(components: UIServerComponents, tls?: TlsFiles) {
     this.#components = components;
@@ -74,6 +77,7 @@ export class UIServer {
             { ...tls, ...TLS_POLICY, requestCert: true, rejectUnauthorized: true },
             answer,
           );
+    this.#server.on("upgrade", (request, socket) => this.#upgrade(request, socket));
   }
 
   /** Resolves with the page's address. */
@@ -97,16 +101,21 @@ export class UIServer {
     return new Promise((resolve) => {
       this.#server.close(() => resolve());
       this.#server.closeAllConnections();
+      for (const socket of this.#webSockets) socket.destroy();
     });
   }
 
   async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const [path = "", query = ""] = (request.url ?? "/").split("?", 2);
-    const [, token = "", name = ""] = path.split("/", 3);
+    const { token, name, query } = partsOf(request);
     if (request.method !== "GET" || !isSame(token, this.#token)) {
       return void response
         .writeHead(404, HEADERS)
         .end("Not found. Use the address that 'weft ui' printed.\n");
+    }
+    if (name === undefined) {
+      // Without the last slash, the browser would look for the page's files beside the token.
+      const Location = `/${token}/${query.size === 0 ? "" : `?${query.toString()}`}`;
+      return void response.writeHead(307, { ...HEADERS, Location }).end();
     }
     const asset = this.#components.assets.get(name);
     if (asset !== undefined) {
@@ -117,10 +126,8 @@ export class UIServer {
     if (isFromOtherSite(request)) {
       return void response.writeHead(403, HEADERS).end("Only the page itself may ask for this.\n");
     }
-    if (name === "stream") return this.#stream(response);
-    if (name === "log") return await this.#log(new URLSearchParams(query), response);
     try {
-      const value = await this.#value(name, new URLSearchParams(query));
+      const value = await this.#value(name, query);
       const status = value === undefined ? 404 : 200;
       response.writeHead(status, { ...HEADERS, "Content-Type": "application/json" });
       response.end(JSON.stringify(value ?? { message: "Not found" }));
@@ -154,50 +161,62 @@ export class UIServer {
     return { lines: describeTrace(answer) };
   }
 
-  #stream(response: ServerResponse): void {
-    beginEvents(response);
-    const unfollow = this.#components.feed.follow((message: FeedMessage) => {
-      response.write(eventOf(message));
-      if (response.writableLength > BACKLOG_BYTES_MAX) response.destroy();
-    });
-    response.once("close", unfollow);
+  #upgrade(request: IncomingMessage, socket: Duplex): void {
+    this.#webSockets.add(socket);
+    socket.on("error", () => socket.destroy()).once("close", () => this.#webSockets.delete(socket));
+    const refuse = (status: string) =>
+      void socket.end(`HTTP/1.1 ${status}\r\nConnection: close\r\n\r\n`, () => socket.destroy());
+    const { token, name, query } = partsOf(request);
+    const key = request.headers["sec-websocket-key"];
+    const isStream = key !== undefined && (name === "stream" || name === "log");
+    if (!isStream || !isSame(token, this.#token)) return refuse("404 Not Found");
+    if (isFromOtherSite(request)) return refuse("403 Forbidden");
+    acceptWebSocket(socket, key);
+    if (name === "stream") this.#stream(socket);
+    else void this.#log(query, socket);
   }
 
-  async #log(query: URLSearchParams, response: ServerResponse): Promise<void> {
-    beginEvents(response);
+  #stream(socket: Duplex): void {
+    const unfollow = this.#components.feed.follow((message) => {
+      sendMessage(socket, message);
+      if (socket.writableLength > BACKLOG_BYTES_MAX) socket.destroy();
+    });
+    socket.once("close", unfollow);
+  }
+
+  async #log(query: URLSearchParams, socket: Duplex): Promise<void> {
     const of = query.has("service") ? "service" : "task";
     const closed = new AbortController();
     const { signal } = closed;
-    response.once("close", () => closed.abort());
+    socket.once("close", () => closed.abort());
     try {
       for await (const message of followLog(
         this.#components,
         { of, id: query.get(of) ?? "" },
         signal,
       )) {
-        if (!response.write(eventOf(message))) await once(response, "drain", { signal });
+        if (!sendMessage(socket, message)) await once(socket, "drain", { signal });
       }
-      response.end();
+      closeWebSocket(socket);
     } catch {
       // Only the wait for the browser can fail, and then the browser has left.
-      response.destroy();
+      socket.destroy();
     }
   }
 }
 
-/** Begins an answer of server-sent events. */
-function beginEvents(response: ServerResponse): void {
-  response.writeHead(200, { ...HEADERS, "Content-Type": "text/event-stream" });
-  response.flushHeaders();
+/** Splits "/TOKEN/NAME?QUERY". */
+function partsOf({ url = "/" }: IncomingMessage) {
+  const [path = ""] = url.split("?", 1);
+  const [, token = "", name] = path.split("/", 3);
+  return { token, name, query: new URLSearchParams(url.slice(path.length)) };
 }
 
-function eventOf(message: unknown): string {
-  return `data: ${JSON.stringify(message)}\n\n`;
-}
-
-/** Browsers name the source of each request. Another port of the same host is "same-site". */
+/** Browsers name the source of each request, and of a WebSocket only its origin. Another port of the same host is "same-site". */
 function isFromOtherSite({ headers }: IncomingMessage): boolean {
-  return headers["sec-fetch-site"] === "cross-site" || headers["sec-fetch-site"] === "same-site";
+  const { origin, host, "sec-fetch-site": site } = headers;
+  if (origin !== undefined && URL.parse(origin)?.host !== host) return true;
+  return site === "cross-site" || site === "same-site";
 }
 
 function isSame(given: string, token: string): boolean {

@@ -3,6 +3,7 @@
 import type {
   OverviewMark,
   OverviewNode,
+  OverviewRelease,
   OverviewService,
   OverviewTask,
 } from "../../daemon/api/weft/reports/overview-answer.ts";
@@ -18,6 +19,8 @@ export type Carried = readonly [connections: number, bytes: number];
 export interface TrafficStep {
   /** When it began, in milliseconds since the epoch. */
   readonly at: number;
+  /** The part of its time in which the traffic was counted. */
+  readonly countedMs: number;
   /** By port, as "tcp/8080". */
   readonly ports: ByID<Carried>;
 }
@@ -39,10 +42,17 @@ export interface UIState {
   readonly nodes: ByID<OverviewNode>;
   readonly services: ByID<UIService>;
   readonly tasks: ByID<OverviewTask>;
+  /** By the stack's name. */
+  readonly releases: ByID<OverviewRelease>;
   readonly marks: readonly OverviewMark[];
+  /** The IDs of the nodes that did not answer the last request for their traffic. */
+  readonly silentNodes: readonly string[];
+  /** A time without a step is unknown. */
   readonly steps: readonly TrafficStep[];
-  /** Per second, by port. */
-  readonly rates: ByID<Carried>;
+  /** Per second, by port. Null while the traffic is unknown. */
+  readonly rates: ByID<Carried> | null;
+  /** False with `--no-logs`. */
+  readonly showsLogs: boolean;
 }
 
 /** One second's difference. A removed object is null. */
@@ -51,9 +61,11 @@ export interface UIChange {
   readonly nodes?: ByID<OverviewNode | null>;
   readonly services?: ByID<UIService | null>;
   readonly tasks?: ByID<OverviewTask | null>;
+  readonly releases?: ByID<OverviewRelease | null>;
   readonly marks?: readonly OverviewMark[];
-  /** Traffic of the ports since the last change. */
-  readonly carried: ByID<Carried>;
+  readonly silentNodes: readonly string[];
+  /** Traffic of the ports since the last change. Null if it is unknown. */
+  readonly carried: ByID<Carried> | null;
 }
 
 /** A message of the stream. */
@@ -87,19 +99,31 @@ export interface LogLine {
 export type LogMessage =
   | { readonly kind: "open" }
   | { readonly kind: "line"; readonly line: LogLine }
-  | { readonly kind: "end"; readonly reason: string };
+  /** The server waits before it reads further lines, because they arrive too fast. */
+  | { readonly kind: "pause" }
+  | LogEnd;
+
+export interface LogEnd {
+  readonly kind: "end";
+  readonly reason: string;
+  /** Another attempt would end in the same way. */
+  readonly isFinal: boolean;
+}
 
 export function applyChange(state: UIState, change: UIChange): UIState {
-  const seconds = Math.max(0.5, (change.at - state.at) / 1_000);
+  const { at, carried, silentNodes } = change;
+  const countedMs = at - state.at;
   return {
-    at: change.at,
-    openedAt: state.openedAt,
+    ...state,
+    at,
+    silentNodes,
     nodes: patched(state.nodes, change.nodes),
     services: patched(state.services, change.services),
     tasks: patched(state.tasks, change.tasks),
+    releases: patched(state.releases, change.releases),
     marks: change.marks ?? state.marks,
-    steps: withCarried(state.steps, change.at, change.carried),
-    rates: smoothed(state.rates, change.carried, seconds),
+    steps: carried === null ? state.steps : withCarried(state.steps, at, countedMs, carried),
+    rates: carried && smoothed(state.rates ?? {}, carried, Math.max(0.5, countedMs / 1_000)),
   };
 }
 
@@ -142,9 +166,10 @@ export function differences<T>(before: ByID<T>, after: ByID<T>): ByID<T | null> 
   return Object.keys(changes).length === 0 ? undefined : changes;
 }
 
-export function withCarried(
+function withCarried(
   steps: readonly TrafficStep[],
   now: number,
+  countedMs: number,
   carried: ByID<Carried>,
 ): readonly TrafficStep[] {
   const at = now - (now % HISTORY_STEP_MS);
@@ -153,7 +178,11 @@ export function withCarried(
   const earlier = (isSame ? steps.slice(0, -1) : steps).filter(
     (step) => step.at > at - HISTORY_STEPS * HISTORY_STEP_MS,
   );
-  return [...earlier, { at, ports: summed(isSame ? last.ports : {}, carried) }];
+  const before = isSame ? last : { countedMs: 0, ports: {} };
+  return [
+    ...earlier,
+    { at, countedMs: before.countedMs + countedMs, ports: summed(before.ports, carried) },
+  ];
 }
 
 function summed(one: ByID<Carried>, other: ByID<Carried>): ByID<Carried> {

@@ -57,7 +57,8 @@ describe("weft on a laptop", { skip }, () => {
   async function openPage() {
     const ui = await laptop.spawn("exec weft ui");
     const url = await until(() => /http:\S+(?=\n)/.exec(ui.output())?.[0], { what: "the page" });
-    const page = await laptop.spawn(`exec curl -sN ${url}stream`);
+    const follow = `new WebSocket("${url}stream").onmessage = ({ data }) => console.log(data)`;
+    const page = await laptop.spawn(`exec ./node -e '${follow}'`);
     await until(() => page.output().includes('"state"'), { what: "the page's state" });
     return { ui, page, url };
   }

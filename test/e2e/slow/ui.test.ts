@@ -1,10 +1,9 @@
 /** The page of `weft ui` in a real browser, while a cluster changes. */
 
 import assert from "node:assert/strict";
-import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
-import { type Browser, chromium, type Page } from "playwright-core";
+import type { Browser, Page } from "playwright-core";
 import { freeAddress } from "../../../src/base/testing/free-address.ts";
 import { REPOSITORY } from "../../../src/lab/directories.ts";
 import { DOCKER_CLIS } from "../../../src/lab/docker-clis.ts";
@@ -12,14 +11,17 @@ import { Lab } from "../../../src/lab/lab.ts";
 import { Service } from "../../../src/lab/process.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
+import {
+  browserUnavailable,
+  launchBrowser,
+  launchBrowserOn,
+  SHOWN_MS_MAX,
+} from "../../support/browser.ts";
+import { LabLaptop, sshdUnavailable } from "../../support/lab-laptop.ts";
+import { allReachable, managerStatuses } from "../../support/manager-status.ts";
 import { Swarm } from "../../support/swarm.ts";
 
-const CHROMIUM = "/usr/bin/chromium";
-const skip =
-  (await labUnavailable()) ??
-  (existsSync(CHROMIUM) ? false : "Debian's package chromium is missing");
-/** Changes reach the page within a second; a busy machine takes longer. */
-const SHOWN_MS_MAX = 60_000;
+const skip = (await labUnavailable()) ?? browserUnavailable() ?? sshdUnavailable() ?? false;
 const UPDATED_MS_MAX = 60_000;
 
 describe("the live page", { skip }, () => {
@@ -46,11 +48,11 @@ describe("the live page", { skip }, () => {
   }
 
   before(async () => {
-    swarm = new Swarm(await Lab.create({ hosts: 2, images: ["nginx", "busybox"] }));
+    swarm = new Swarm(await Lab.create({ hosts: 3, images: ["nginx", "busybox"] }));
     await Promise.all(swarm.hosts.map((host) => host.startDaemon()));
     await swarm.form();
     await swarm.create("shop", "-p", "8080:80", "--replicas", "2", "nginx");
-    browser = await chromium.launch({ executablePath: CHROMIUM, args: ["--disable-gpu"] });
+    browser = await launchBrowser();
     page = await browser.newPage();
     page.setDefaultTimeout(SHOWN_MS_MAX);
     page.on("pageerror", (error) => problems.push(error.message));
@@ -64,7 +66,7 @@ describe("the live page", { skip }, () => {
   });
 
   test("shows nodes and services, and of a chosen one where its port's clients go", async () => {
-    await page.getByText("2 of 2 nodes ready, 1 service").waitFor();
+    await page.getByText("3 of 3 nodes ready, 1 service").waitFor();
     await page.getByText("All is well").waitFor();
     await row("shop")
       .filter({ hasText: /healthy.*2\/2.*%.*iB.*nginx.*8080/ })
@@ -148,10 +150,10 @@ describe("the live page", { skip }, () => {
   });
 
   test("shows a service's setup and the log of all its tasks, and gets no variable", async () => {
-    const session = await page.context().newCDPSession(page);
     const received: string[] = [];
-    session.on("Network.eventSourceMessageReceived", ({ data }) => received.push(data));
-    await session.send("Network.enable");
+    page.on("websocket", (socket) =>
+      socket.on("framereceived", ({ payload }) => received.push(String(payload))),
+    );
     await page.reload();
     await swarm.docker("network", "create", "--driver", "overlay", "backend");
     const options = [
@@ -239,23 +241,60 @@ describe("the live page", { skip }, () => {
     await row("shop").click();
     // A trial click fails if the element is covered.
     await page.getByRole("heading", { name: "shop", exact: true }).click({ trial: true });
-    await page.locator("aside canvas").nth(3).waitFor();
+    await page.locator("aside canvas").nth(1).waitFor();
     for (const canvas of await page.locator("aside canvas").all()) {
       const { x = 0, width = 0 } = (await canvas.boundingBox()) ?? {};
       assert.ok(width >= 300 && x + width <= 390, `a chart is ${width} px wide at ${x}`);
     }
   });
 
-  test("shows a lost node", async () => {
-    await swarm.host(2).crash();
-    await page.getByText("1 of 2 nodes ready").waitFor();
-    await page.locator(".node.failing", { hasText: "n2" }).waitFor();
-    assert.equal(await page.locator(".node.failing .mark.good").count(), 0);
-    assert.deepEqual(problems, [], "the browser reports no error");
-  });
+  test("the browser has reported no error", () => assert.deepEqual(problems, []));
 
-  test("says that it is outdated when the daemon is away", async () => {
-    await swarm.manager.crash();
-    await page.getByRole("status").filter({ hasText: "Outdated" }).waitFor();
+  test("over ssh://, follows three managers through the loss of their leader, and then of its own", async () => {
+    await browser.close();
+    await swarm.create(
+      "clock",
+      "--mode=global",
+      "busybox",
+      "sh",
+      "-c",
+      "while date +%s; do sleep 1; done",
+    );
+    await swarm.docker("node", "promote", "n2", "n3");
+    await allReachable(swarm.manager);
+    const statuses = await managerStatuses(swarm.manager);
+    const leader = swarm.hosts.find(({ name }) => statuses[name] === "Leader") ?? assert.fail();
+    const asked = swarm.hosts.findLast((host) => host !== leader) ?? assert.fail();
+    const laptop = await LabLaptop.of(swarm.lab);
+    await laptop.reach(asked);
+    const ui = await laptop.spawn(`exec weft ui --host ssh://root@${asked.name}`);
+    servers.push(ui);
+    const address = await until(() => /http:\S+(?=\n)/.exec(ui.output())?.[0], {
+      what: "the page",
+    });
+    browser = await launchBrowserOn(laptop.machine);
+    page = await browser.newPage();
+    page.setDefaultTimeout(2 * SHOWN_MS_MAX);
+    await page.goto(address);
+    const card = page.locator(".node", { has: page.getByText(leader.name, { exact: true }) });
+    await card.getByText("leader", { exact: true }).waitFor();
+    await row("clock").click();
+    await page.locator("aside > header").getByText("Log").click();
+    await page.locator(".log > div", { hasText: leader.name }).first().waitFor();
+
+    await leader.crash();
+    await page.getByText("2 of 3 nodes ready").waitFor();
+    await page.getByText(`Lines are missing: no answer from ${leader.name}.`).waitFor();
+    const now = Date.now() / 1_000;
+    const newest = page.locator(".log > div span").last();
+    await until(async () => Number(await newest.textContent()) > now, { what: "a new line" });
+    await card.and(page.locator(".failing")).waitFor();
+    await card.locator(".mark.good").first().waitFor({ state: "detached" });
+    await page.locator(".node:not(.failing)").getByText("leader", { exact: true }).waitFor();
+    assert.equal(await card.getByText("leader", { exact: true }).count(), 0);
+
+    await asked.crash();
+    await page.locator(".top .pill", { hasText: "Outdated" }).waitFor();
+    assert.doesNotMatch((await page.locator("dialog footer").textContent()) ?? "", /Following/);
   });
 });

@@ -9,9 +9,11 @@ import type {
 import type { OverviewService } from "../../../daemon/api/weft/reports/overview-answer.ts";
 import { percentText } from "../../../shared/mesh/balance-text.ts";
 import type { UIState } from "../ui-state.ts";
-import { askServer } from "./ask-server.ts";
+import { askInTime } from "./ask-server.ts";
+import { flowRate, type Sample } from "./flow-rate.ts";
 import { inOrder, rateText } from "./format.ts";
-import type { TraceRequest } from "./packet-trace.tsx";
+import { lookOf } from "./looks.ts";
+import { PacketTrace, type TraceRequest } from "./packet-trace.tsx";
 import { portKeyOf } from "./service-list.ts";
 import { useShortened } from "./shortened.tsx";
 import { TrafficChart } from "./traffic-chart.tsx";
@@ -26,27 +28,22 @@ const SYMBOL_OF = { live: "●", draining: "◐", hidden: "·" } as const;
 export interface FlowTableProps {
   readonly service: OverviewService;
   readonly state: UIState;
-  readonly onTrace: (request: TraceRequest) => void;
 }
 
 /** Number of answers that are kept. Rates are computed over their time. */
 const SAMPLES_KEPT = 5;
 
-/** The newest answer and the oldest one that is kept. Rates are their difference over `seconds`. */
-interface Samples {
-  readonly now: MeshAnswer;
-  readonly before: MeshAnswer;
-  readonly seconds: number;
-}
-
 export function FlowTable(props: FlowTableProps) {
   return props.service.Ports.some(({ Mode }) => Mode === "ingress") ? <Flows {...props} /> : null;
 }
 
-function Flows({ service, state, onTrace }: FlowTableProps) {
-  const [samples, problem] = useMesh(service.ID);
-  if (samples === undefined) return <p class="none">{problem ?? "Reading the nodes' kernels…"}</p>;
-  const ports = samples.now.Services[0]?.Ports ?? [];
+function Flows({ service, state }: FlowTableProps) {
+  const { samples, problem } = useMesh(service.ID);
+  const mesh = samples.at(-1)?.answer;
+  if (mesh === undefined) {
+    return <p class="none unanswered">{problem ?? "Reading the nodes' kernels…"}</p>;
+  }
+  const ports = mesh.Services[0]?.Ports ?? [];
   return (
     <section>
       {ports.map((port) => (
@@ -55,7 +52,6 @@ function Flows({ service, state, onTrace }: FlowTableProps) {
           port={port}
           samples={samples}
           state={state}
-          onTrace={onTrace}
           isOneOfSeveral={ports.length > 1}
         />
       ))}
@@ -63,7 +59,7 @@ function Flows({ service, state, onTrace }: FlowTableProps) {
         ● gets new connections, ◐ keeps those it has, · gets none. Numbers are new connections per
         second. A click on a node or task traces a packet from there.
       </small>
-      {samples.now.Services[0]?.Balance?.map((note) => (
+      {mesh.Services[0]?.Balance?.map((note) => (
         <p key={note}>
           <small>{`${note.charAt(0).toUpperCase()}${note.slice(1)}.`}</small>
         </p>
@@ -72,26 +68,25 @@ function Flows({ service, state, onTrace }: FlowTableProps) {
   );
 }
 
-function useMesh(serviceID: string): readonly [Samples | undefined, string | undefined] {
-  const [found, setFound] = useState<readonly [Samples | undefined, string | undefined]>([
-    undefined,
-    undefined,
-  ]);
+interface MeshSamples {
+  /** The oldest first. */
+  readonly samples: readonly Sample[];
+  readonly problem?: string;
+}
+
+function useMesh(serviceID: string): MeshSamples {
+  const [found, setFound] = useState<MeshSamples>({ samples: [] });
   useEffect(() => {
     let timer: ReturnType<typeof setTimeout>;
-    let samples: readonly { readonly answer: MeshAnswer; readonly at: number }[] = [];
     const abort = new AbortController();
     const poll = async () => {
       try {
         const path = `mesh?service=${encodeURIComponent(serviceID)}`;
-        const answer = await askServer<MeshAnswer>(path, abort.signal);
-        const now = { answer, at: performance.now() };
-        samples = [...samples, now].slice(-SAMPLES_KEPT);
-        const before = samples[0] ?? now;
-        const seconds = Math.max(1, (now.at - before.at) / 1_000);
-        setFound([{ now: now.answer, before: before.answer, seconds }, undefined]);
+        const at = performance.now();
+        const answer = await askInTime<MeshAnswer>(path, abort.signal);
+        setFound(({ samples }) => ({ samples: [...samples, { answer, at }].slice(-SAMPLES_KEPT) }));
       } catch (error) {
-        if (!abort.signal.aborted) setFound([undefined, (error as Error).message]);
+        if (!abort.signal.aborted) setFound({ samples: [], problem: (error as Error).message });
       }
       if (!abort.signal.aborted) timer = setTimeout(() => void poll(), POLL_MS);
     };
@@ -104,29 +99,38 @@ function useMesh(serviceID: string): readonly [Samples | undefined, string | und
   return found;
 }
 
-interface PortFlowProps extends Pick<FlowTableProps, "state" | "onTrace"> {
+interface PortFlowProps extends Pick<FlowTableProps, "state"> {
   readonly port: MeshPortAnswer;
-  readonly samples: Samples;
+  readonly samples: readonly Sample[];
   /** With several ports, each has a chart of its own. */
   readonly isOneOfSeveral: boolean;
 }
 
-function PortFlow({ port, samples, state, onTrace, isOneOfSeveral }: PortFlowProps) {
+function PortFlow({ port, samples, state, isOneOfSeveral }: PortFlowProps) {
+  const [traced, setTraced] = useState<TraceRequest>();
   const { Protocol, PublishedPort, TargetPort } = port;
   const bySlot = port.Endpoints.toSorted((a, b) => (a.Slot ?? 0) - (b.Slot ?? 0));
-  const byName = samples.now.Nodes.toSorted(
+  const byName = (samples.at(-1)?.answer.Nodes ?? []).toSorted(
     (a, b) => Number(a.Answered) - Number(b.Answered) || inOrder(a.Hostname, b.Hostname),
   );
   const [endpoints, moreEndpoints] = useShortened(bySlot, ENDPOINTS_SHOWN, "tasks");
   const [nodes, moreNodes] = useShortened(byName, NODES_SHOWN, "nodes");
   const hostOf = ({ NodeID }: MeshEndpointAnswer) => state.nodes[NodeID]?.Hostname ?? NodeID;
-  const request = (client: string, to: string): TraceRequest => ({
-    client,
-    // A node's own address may lead to another service of a shared port.
-    to: port.Addresses?.find((one) => !one.includes("/")) ?? to,
-    port: PublishedPort,
-    protocol: Protocol,
-  });
+  // During an update, two tasks can have the same slot and node.
+  const phaseOf = ({ TaskID }: MeshEndpointAnswer) => {
+    const task = state.tasks[TaskID];
+    const word = task && lookOf(task, state).word;
+    return word === undefined || word === "running" ? "" : `, ${word}`;
+  };
+  const traceFrom = (host: string) =>
+    setTraced({
+      client: host,
+      // A node's own address may lead to another service of a shared port.
+      to: port.Addresses?.find((one) => !one.includes("/")) ?? host,
+      port: PublishedPort,
+      protocol: Protocol,
+      at: state.at,
+    });
   return (
     <>
       <h3>
@@ -142,10 +146,13 @@ function PortFlow({ port, samples, state, onTrace, isOneOfSeveral }: PortFlowPro
                   <button
                     type="button"
                     title="Trace a packet from the task's own node to the port"
-                    onClick={() => onTrace(request(hostOf(endpoint), hostOf(endpoint)))}
+                    onClick={() => traceFrom(hostOf(endpoint))}
                   >
                     {endpoint.Canary ? "canary" : endpoint.Slot}{" "}
-                    <small>on {hostOf(endpoint)}</small>
+                    <small>
+                      on {hostOf(endpoint)}
+                      {phaseOf(endpoint)}
+                    </small>
                   </button>
                 </th>
               ))}
@@ -158,7 +165,7 @@ function PortFlow({ port, samples, state, onTrace, isOneOfSeveral }: PortFlowPro
                   <button
                     type="button"
                     title="Trace a packet from this node to the port"
-                    onClick={() => onTrace(request(Hostname, Hostname))}
+                    onClick={() => traceFrom(Hostname)}
                   >
                     {Hostname}
                   </button>
@@ -181,6 +188,9 @@ function PortFlow({ port, samples, state, onTrace, isOneOfSeveral }: PortFlowPro
       </div>
       {moreNodes}
       {moreEndpoints}
+      {traced !== undefined && (
+        <PacketTrace request={traced} now={state.at} onClose={() => setTraced(undefined)} />
+      )}
       {isOneOfSeveral && (
         <TrafficChart
           steps={state.steps}
@@ -197,7 +207,7 @@ function PortFlow({ port, samples, state, onTrace, isOneOfSeveral }: PortFlowPro
 
 interface FlowProps {
   readonly endpoint: MeshEndpointAnswer;
-  readonly samples: Samples;
+  readonly samples: readonly Sample[];
   readonly port: MeshPortAnswer;
   readonly nodeID: string;
 }
@@ -205,10 +215,7 @@ interface FlowProps {
 function Flow({ endpoint, samples, port, nodeID }: FlowProps) {
   const kernel = endpoint.Kernels[nodeID];
   if (kernel === undefined) return <>·</>;
-  const earlier = samples.before.Services[0]?.Ports.find(
-    (one) => one.PublishedPort === port.PublishedPort && one.Protocol === port.Protocol,
-  )?.Endpoints.find(({ TaskID }) => TaskID === endpoint.TaskID)?.Kernels[nodeID];
-  const rate = Math.max(0, (kernel.Opened ?? 0) - (earlier?.Opened ?? 0)) / samples.seconds;
+  const rate = flowRate(samples, { port, taskID: endpoint.TaskID, nodeID }) ?? 0;
   return (
     <span class={rate > 0 ? "flowing" : ""} title={`${kernel.State}, ${kernel.Connections} open`}>
       <span aria-label={kernel.State}>

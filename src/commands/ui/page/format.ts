@@ -1,5 +1,8 @@
 /** Numbers and times as the page writes them. Pure. */
-import type { OverviewService } from "../../../daemon/api/weft/reports/overview-answer.ts";
+import type {
+  OverviewRelease,
+  OverviewService,
+} from "../../../daemon/api/weft/reports/overview-answer.ts";
 
 const COLLATOR = new Intl.Collator("en", { numeric: true });
 
@@ -76,11 +79,12 @@ export function splitAtCommands(fix: string): readonly string[] {
 }
 
 /** As "shop.example.com, 8080, 53/udp". TCP is the default. */
-export function portsText({ Ports, Routes = [] }: OverviewService): string {
+export function portsText({ Ports, Routes = [] }: OverviewService, routesMax = Infinity): string {
   const ports = Ports.map(({ PublishedPort, Protocol }) =>
     Protocol === "tcp" ? PublishedPort : `${PublishedPort}/${Protocol}`,
   );
-  return [...Routes, ...ports].join(", ");
+  const more = Routes.length > routesMax ? [`+${Routes.length - routesMax}`] : [];
+  return [...Routes.slice(0, routesMax), ...more, ...ports].join(", ");
 }
 
 /** Running and wanted tasks, or a job's completed and wanted ones. */
@@ -91,6 +95,18 @@ export function tasksText({ Job, Running, Desired }: OverviewService): string {
 /** Without the registry and the path, which are the same for most of a cluster's images. */
 export function imageText(image: string): string {
   return image.slice(image.lastIndexOf("/") + 1);
+}
+
+/** As "release 8 failed, 3 min ago · release 7 runs". */
+export function releaseText(
+  { Number, Result, Since, Running }: OverviewRelease,
+  now: number,
+): string {
+  const age = agoText(Date.parse(Since), now);
+  if (Result === "under way") return `release ${Number} under way for ${age}`;
+  const text = `release ${Number} ${Result}, ${age} ago`;
+  if (Running === Number) return text;
+  return `${text} · ${Running === undefined ? "services differ from it" : `release ${Running} runs`}`;
 }
 
 /** An update's message includes its state, as in "update in progress". */

@@ -2,7 +2,7 @@
 import { useEffect, useRef } from "preact/hooks";
 import type { UIState } from "../ui-state.ts";
 import { newestTaskWithLog, tasksOfService } from "./looks.ts";
-import { linkTo, NOTHING_CHOSEN, routeOf } from "./route.ts";
+import { currentRoute, linkTo, NOTHING_CHOSEN } from "./route.ts";
 import { neighbourOf } from "./service-list.ts";
 
 interface KeyTargets {
@@ -27,7 +27,7 @@ export function useKeys(targets: KeyTargets): void {
 
 function handled({ key }: KeyboardEvent, { state, listedIDs }: KeyTargets): boolean {
   if (document.querySelector("dialog[open]") !== null) return false;
-  const { chosenID } = routeOf(location.hash);
+  const { chosenID } = currentRoute();
   const search = document.querySelector("input");
   const isTyping = document.activeElement === search;
   if (key === "ArrowDown" || key === "ArrowUp" || (key === "Enter" && isTyping)) {
@@ -38,13 +38,14 @@ function handled({ key }: KeyboardEvent, { state, listedIDs }: KeyTargets): bool
     );
     if (next === undefined) return false;
     document.querySelector<HTMLElement>(`.services a[href="${linkTo(next)}"]`)?.focus();
-    // A walk through the list leaves no trail for the back button.
-    location.replace(linkTo(next));
+    // A walk through the list is one step for the back button.
+    if (chosenID === undefined || isTyping) location.assign(linkTo(next));
+    else location.replace(linkTo(next));
   } else if (key === "Escape" && chosenID !== undefined) {
     location.assign(NOTHING_CHOSEN);
   } else if (key === "/" && !isTyping) {
     search?.select();
-  } else if (key === "l" && !isTyping && chosenID !== undefined && state !== undefined) {
+  } else if (key === "l" && !isTyping && chosenID !== undefined && state?.showsLogs === true) {
     const task = newestTaskWithLog(tasksOfService(chosenID, state));
     if (task !== undefined) location.assign(linkTo(chosenID, task.ID));
   } else return false;

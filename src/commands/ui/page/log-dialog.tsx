@@ -5,8 +5,9 @@ import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { commandLine } from "../../../base/text/shell-command.ts";
 import type { LogLine, LogMessage, UIState } from "../ui-state.ts";
 import { clockText } from "./format.ts";
-import { type LogView, logAfter, NO_LOG } from "./log-view.ts";
-import { hasEnded, lookOf, taskName } from "./looks.ts";
+import { type LogView, logAfter, logStatus, NO_LOG } from "./log-view.ts";
+import { lookOf, taskName } from "./looks.ts";
+import { openStream, RETRY_MS } from "./open-stream.ts";
 import { ALL_TASKS } from "./route.ts";
 import { ToneMark } from "./tone-mark.tsx";
 
@@ -14,6 +15,8 @@ import { ToneMark } from "./tone-mark.tsx";
 const BATCH_MS = 100;
 /** The log scrolls with new lines while the reader is this close to its end. */
 const END_PIXELS = 24;
+/** After this time without a pause of the server, the log has caught up. */
+const CAUGHT_UP_MS = 2_500;
 
 export interface LogDialogProps {
   readonly serviceID: string;
@@ -24,12 +27,13 @@ export interface LogDialogProps {
 }
 
 export function LogDialog({ serviceID, taskID, state, isOutdated, onClose }: LogDialogProps) {
-  const [attempt, setAttempt] = useState(0);
   const isAll = taskID === ALL_TASKS;
   const log = useLog(
     String(new URLSearchParams(isAll ? { service: serviceID } : { task: taskID })),
-    attempt,
+    Object.values(state.nodes).find(({ Leader }) => Leader)?.ID,
   );
+  const isBehind = useIsBehind(log);
+  const subject = { serviceID, taskID: isAll ? undefined : taskID, state, isOutdated, isBehind };
   const service = state.services[serviceID]?.Name ?? serviceID;
   const title = isAll ? `${service}, all tasks` : `Task ${taskID.slice(0, 12)}`;
   const dialog = useRef<HTMLDialogElement>(null);
@@ -40,7 +44,6 @@ export function LogDialog({ serviceID, taskID, state, isOutdated, onClose }: Log
   }, []);
   const task = state.tasks[taskID];
   const look = task && !isOutdated ? lookOf(task, state) : undefined;
-  const isOver = task !== undefined && hasEnded(task);
   return (
     <dialog ref={dialog} class="card" aria-label="Log" onClose={onClose}>
       <header>
@@ -51,18 +54,13 @@ export function LogDialog({ serviceID, taskID, state, isOutdated, onClose }: Log
           </span>
         )}
         <small>{task && state.nodes[task.NodeID]?.Hostname}</small>
-        <button type="button" class="button" onClick={onClose}>
+        <button type="button" class="button" onClick={() => dialog.current?.close()}>
           Close
         </button>
       </header>
       <Lines log={log} tasks={state.tasks} nodes={state.nodes} />
       <footer aria-live="polite">
-        {log.end ?? (isOver ? task.Message : log.isOpen ? "Following." : "Connecting…")}
-        {log.end !== undefined && (
-          <button type="button" class="button" onClick={() => setAttempt(attempt + 1)}>
-            Read again
-          </button>
-        )}
+        {logStatus(log, subject)}
         <code>{commandLine("docker", "service", "logs", isAll ? service : taskID)}</code>
       </footer>
     </dialog>
@@ -93,7 +91,7 @@ const Lines = memo(function Lines({
       {log.lines.map((line, index) => (
         <Line key={log.dropped + index} {...line} source={sourceOf(line)} />
       ))}
-      {log.lines.length === 0 && <p class="none">{log.isOpen ? "No lines." : log.end}</p>}
+      {log.lines.length === 0 && log.isOpen && <p class="none">No lines have arrived.</p>}
     </div>
   );
 });
@@ -113,28 +111,42 @@ const Line = memo(function Line({
   );
 });
 
-function useLog(query: string, attempt: number): LogView {
+/** Reads the log again after an interruption, and from a new leader. */
+function useLog(query: string, leaderID: string | undefined): LogView {
   const [log, setLog] = useState(NO_LOG);
+  const [attempt, setAttempt] = useState(0);
   useEffect(() => {
-    setLog(NO_LOG);
-    const source = new EventSource(`log?${query}`);
     const batch: LogMessage[] = [];
-    let timer: ReturnType<typeof setTimeout>;
+    let drawing: ReturnType<typeof setTimeout>;
+    let retry: ReturnType<typeof setTimeout>;
     const draw = () => {
       const messages = batch.splice(0);
       setLog((before) => logAfter(before, messages));
     };
     const take = (message: LogMessage) => {
-      // The browser would connect again, and get the same lines once more.
-      if (message.kind === "end") source.close();
-      if (batch.push(message) === 1) timer = setTimeout(draw, BATCH_MS);
+      if (batch.push(message) === 1) drawing = setTimeout(draw, BATCH_MS);
+      if (message.kind !== "end") return;
+      close();
+      if (!message.isFinal) retry = setTimeout(() => setAttempt(attempt + 1), RETRY_MS);
     };
-    source.onmessage = ({ data }: MessageEvent<string>) => take(JSON.parse(data) as LogMessage);
-    source.onerror = () => take({ kind: "end", reason: "'weft ui' does not answer." });
+    const close = openStream(`log?${query}`, take, () =>
+      take({ kind: "end", reason: "'weft ui' does not answer.", isFinal: false }),
+    );
     return () => {
-      clearTimeout(timer);
-      source.close();
+      clearTimeout(drawing);
+      clearTimeout(retry);
+      close();
     };
-  }, [query, attempt]);
+  }, [query, leaderID, attempt]);
   return log;
+}
+
+function useIsBehind({ pauses }: LogView): boolean {
+  const [isBehind, setBehind] = useState(false);
+  useEffect(() => {
+    setBehind(pauses > 0);
+    const timer = setTimeout(() => setBehind(false), CAUGHT_UP_MS);
+    return () => clearTimeout(timer);
+  }, [pauses]);
+  return isBehind;
 }

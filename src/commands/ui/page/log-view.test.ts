@@ -3,22 +3,23 @@ import { test } from "node:test";
 import type { LogMessage } from "../ui-state.ts";
 import { LINES_KEPT, logAfter, NO_LOG } from "./log-view.ts";
 
-test("a log keeps its newest lines, and the first reason for its end", () => {
+test("a log keeps its newest lines, and the reason for its end", () => {
   const lines = Array.from(
     { length: LINES_KEPT + 3 },
     (_, n): LogMessage => ({ kind: "line", line: { stream: "stdout", time: "", text: `${n}` } }),
   );
-  const end = (reason: string): LogMessage => ({ kind: "end", reason });
-  const batches = [
-    [{ kind: "open" } as const],
-    lines.slice(0, -1),
-    lines.slice(-1),
-    [end("a")],
-    [end("b")],
-  ];
+  const end = { kind: "end", reason: "interrupted", isFinal: false } as const;
+  const batches = [[{ kind: "open" } as const], lines.slice(0, -1), lines.slice(-1), [end]];
   const { lines: kept, ...rest } = batches.reduce(logAfter, NO_LOG);
   assert.deepEqual([kept.length, kept[0]?.text], [LINES_KEPT, "3"]);
-  assert.deepEqual(rest, { dropped: 3, isOpen: true, end: "a" });
+  assert.deepEqual(rest, { dropped: 3, isOpen: true, pauses: 0, end });
+});
+
+test("a log that is read again has no line twice", () => {
+  const line = { kind: "line", line: { stream: "stdout", time: "1", text: "" } } as const;
+  const once = logAfter(NO_LOG, [{ kind: "open" }, line]);
+  const ended = logAfter(once, [{ kind: "end", reason: "", isFinal: false }]);
+  assert.deepEqual(logAfter(ended, [{ kind: "open" }, line]), once);
 });
 
 test("the lines of several tasks are in the order of their times", () => {

@@ -1,5 +1,7 @@
 /** The page's part of a log, after each batch of messages. Pure. */
-import type { LogLine, LogMessage } from "../ui-state.ts";
+import type { LogEnd, LogLine, LogMessage, UIState } from "../ui-state.ts";
+import { agoText } from "./format.ts";
+import { hasEnded, silentHosts } from "./looks.ts";
 
 /** The oldest lines go when there are more. */
 export const LINES_KEPT = 2_000;
@@ -9,13 +11,17 @@ export interface LogView {
   /** The number of earlier lines that are gone. */
   readonly dropped: number;
   readonly isOpen: boolean;
+  /** The number of the server's pauses. */
+  readonly pauses: number;
   /** Why no further line comes. */
-  readonly end: string | undefined;
+  readonly end: LogEnd | undefined;
 }
 
-export const NO_LOG: LogView = { lines: [], dropped: 0, isOpen: false, end: undefined };
+export const NO_LOG: LogView = { lines: [], dropped: 0, isOpen: false, pauses: 0, end: undefined };
 
-export function logAfter(log: LogView, messages: readonly LogMessage[]): LogView {
+/** The messages are those of one stream. Its "open" comes first, and replaces an earlier stream's lines. */
+export function logAfter(before: LogView, messages: readonly LogMessage[]): LogView {
+  const log = messages[0]?.kind === "open" ? { ...NO_LOG, isOpen: true } : before;
   const lines = [...log.lines, ...messages.flatMap((one) => (one.kind === "line" ? one.line : []))];
   // The nodes send their tasks' earlier lines one after the other. A line without a time stays behind its predecessor.
   let time = "";
@@ -27,7 +33,41 @@ export function logAfter(log: LogView, messages: readonly LogMessage[]): LogView
   return {
     lines: timed.map(({ line }) => line).slice(-LINES_KEPT),
     dropped: log.dropped + Math.max(0, lines.length - LINES_KEPT),
-    isOpen: log.isOpen || messages.some(({ kind }) => kind === "open"),
-    end: log.end ?? messages.find((one) => one.kind === "end")?.reason,
+    isOpen: log.isOpen,
+    pauses: log.pauses + messages.filter(({ kind }) => kind === "pause").length,
+    end: messages.find((one) => one.kind === "end") ?? log.end,
   };
+}
+
+export interface LogSubject {
+  readonly serviceID: string;
+  /** Undefined for all tasks of the service. */
+  readonly taskID: string | undefined;
+  readonly state: UIState;
+  readonly isOutdated: boolean;
+  /** The server has paused a moment ago. */
+  readonly isBehind: boolean;
+}
+
+/** The footer's text: whether the lines are complete and current. The daemon reports no silent node in a followed log. */
+export function logStatus({ end, isOpen, lines }: LogView, subject: LogSubject): string {
+  const { serviceID, taskID, state } = subject;
+  if (end !== undefined) return end.isFinal ? end.reason : `Trying again. ${end.reason}`;
+  if (!isOpen) return "Connecting…";
+  if (subject.isOutdated) return "The page is outdated, so lines may be missing.";
+  if (!(serviceID in state.services)) return "The service was removed.";
+  const tasks = Object.values(state.tasks).filter(
+    ({ ID, ServiceID }) => ServiceID === serviceID && (taskID ?? ID) === ID,
+  );
+  const silent = silentHosts(
+    tasks.map(({ NodeID }) => NodeID),
+    state,
+  );
+  if (silent.length > 0) return `Lines are missing: no answer from ${silent.join(", ")}.`;
+  const newest = lines.findLast(({ time }) => time !== "");
+  if (subject.isBehind && newest !== undefined) {
+    return `The lines arrive too fast. The page is ${agoText(Date.parse(newest.time), state.at)} behind.`;
+  }
+  if (taskID === undefined || !tasks.every(hasEnded)) return "Following.";
+  return `The task has ended${tasks[0]?.Message ? `: ${tasks[0].Message}` : "."}`;
 }

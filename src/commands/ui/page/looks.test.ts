@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { OverviewTask } from "../../../daemon/api/weft/reports/overview-answer.ts";
 import { aCause, aNode, aService, aTask, stateWith } from "../testing/ui-objects.ts";
-import { endedTasks, lookOf, tasksOfService, toneOfService } from "./looks.ts";
+import { lookOf, tasksOfService, toneOfService } from "./looks.ts";
 import { mappedNodes } from "./node-list.ts";
 
 const STATE = stateWith(
@@ -53,22 +53,6 @@ test("a node's card has its present tasks, and no past failure", () => {
     card?.tasks.map(({ word }) => word),
     ["draining"],
   );
-});
-
-test("failed and drained tasks are counted in steps of 15 seconds", () => {
-  const task = (State: string, second: number) =>
-    aTask("a", { State, Since: new Date(second * 1_000).toISOString() });
-  const tasks = [
-    task("failed", 1),
-    task("failed", 14),
-    task("shutdown", 14),
-    task("failed", 15),
-    task("running", 1),
-  ];
-  assert.deepEqual(endedTasks(tasks), [
-    { at: 0, ports: { failed: [2, 0], ended: [1, 0] } },
-    { at: 15_000, ports: { failed: [1, 0] } },
-  ]);
 });
 
 test("a scheduled job gets its tick only after a run", () => {

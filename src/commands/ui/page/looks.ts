@@ -3,8 +3,7 @@ import type {
   OverviewService,
   OverviewTask,
 } from "../../../daemon/api/weft/reports/overview-answer.ts";
-import { HISTORY_STEP_MS } from "../../../shared/mesh/traffic-history.ts";
-import type { Carried, TrafficStep, UIState } from "../ui-state.ts";
+import type { UIState } from "../ui-state.ts";
 import { inOrder } from "./format.ts";
 
 /** The worst first. */
@@ -97,16 +96,11 @@ export function tasksOfService(serviceID: string, state: UIState): readonly Over
   ];
 }
 
-/** How many tasks have "failed" or "ended" in each step, in the form in which charts take traffic. */
-export function endedTasks(tasks: readonly OverviewTask[]): readonly TrafficStep[] {
-  const steps = new Map<number, Record<string, Carried>>();
-  for (const task of tasks.filter(hasEnded)) {
-    const outcome = FAILED_STATES.has(task.State) ? "failed" : "ended";
-    const since = Date.parse(task.Since);
-    const at = since - (since % HISTORY_STEP_MS);
-    const counts = steps.get(at) ?? {};
-    counts[outcome] = [(counts[outcome]?.[0] ?? 0) + 1, 0];
-    steps.set(at, counts);
-  }
-  return Array.from(steps, ([at, ports]) => ({ at, ports }));
+/** The names of the nodes among these that send no traffic counts and no log lines. */
+export function silentHosts(nodeIDs: readonly string[], state: UIState): readonly string[] {
+  return Object.values(state.nodes)
+    .filter(({ ID }) => nodeIDs.includes(ID))
+    .filter(({ ID, State }) => State !== "ready" || state.silentNodes.includes(ID))
+    .map(({ Hostname }) => Hostname)
+    .sort(inOrder);
 }

@@ -11,7 +11,7 @@ import { toneOfNode } from "./node-list.ts";
 import { FactList, Panel } from "./panel.tsx";
 import { ProblemList } from "./problem-list.tsx";
 import { problemsOfNode } from "./problems.ts";
-import { NOTHING_CHOSEN } from "./route.ts";
+import { choose, NOTHING_CHOSEN } from "./route.ts";
 import { nodeWord } from "./service-list.ts";
 import { useShortened } from "./shortened.tsx";
 
@@ -20,10 +20,9 @@ const VOLUMES_SHOWN = 15;
 export interface NodeDetailProps {
   readonly node: OverviewNode;
   readonly usage: ClusterUsage;
-  readonly onSearch: (text: string) => void;
 }
 
-export function NodeDetail({ node, usage, onSearch }: NodeDetailProps) {
+export function NodeDetail({ node, usage }: NodeDetailProps) {
   const stats = usage.nodes[node.ID];
   const { Disk, MemoryAvailableBytes: available, MemoryTotalBytes = 0, Problem } = stats ?? {};
   const unknown = Problem === undefined ? "unknown" : `unknown, because ${Problem}`;
@@ -32,7 +31,7 @@ export function NodeDetail({ node, usage, onSearch }: NodeDetailProps) {
     Role: `${node.Leader ? "leader" : node.Role} · ${node.Availability}`,
     Address: node.Addr,
     Weft: node.Version,
-    Labels: labels === undefined ? problem : labels.join("\n") || "none",
+    Labels: labels === undefined ? problem && "unknown" : labels.join("\n") || "none",
     Memory: available === undefined ? unknown : spaceText(available, MemoryTotalBytes),
     Disk:
       Disk === undefined
@@ -44,8 +43,8 @@ export function NodeDetail({ node, usage, onSearch }: NodeDetailProps) {
         : `${stats.Tasks} running · ${memoryText(stats.MemoryBytes)} · CPU ${cpuText(stats.CPUPercent)} of ${cpuText(100 * stats.CPUs)}`,
   };
   const list = () => {
-    onSearch(nodeWord(node.Hostname));
-    location.assign(NOTHING_CHOSEN);
+    choose({ text: nodeWord(node.Hostname), shown: "all" }, "pushState", NOTHING_CHOSEN);
+    scrollTo(0, 0);
   };
   const action = (
     <button type="button" class="button" onClick={list}>
@@ -71,7 +70,7 @@ function Volumes({ node }: Pick<NodeDetailProps, "node">) {
   const { answer, problem } = useAnswer<VolumesAnswer>(`volumes?node=${node.ID}`);
   const [shown, more] = useShortened(answer?.Volumes ?? [], VOLUMES_SHOWN, "volumes");
   if (answer === undefined)
-    return <small>{problem && `Its volumes are unknown. ${problem}`}</small>;
+    return <small class="unanswered">{problem && `Its volumes are unknown. ${problem}`}</small>;
   return (
     <section aria-label="Volumes" class="volumes">
       <h3>{countText(answer.Volumes.length, "local volume")}</h3>

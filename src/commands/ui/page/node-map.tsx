@@ -71,7 +71,7 @@ function NodeCard({ node, tone, tasks, usage, chosen }: NodeMapProps & MappedNod
 
 /** The CPU of the node's tasks, and the memory and disk of its whole host. */
 function Load({ stats }: { readonly stats: ClusterUsage["nodes"][string] | undefined }) {
-  if (stats === undefined) return null;
+  if (stats === undefined) return <div class="load" />;
   const {
     CPUPercent,
     MemoryAvailableBytes: available,

@@ -3,76 +3,66 @@ import { NodeDetail } from "./node-detail.tsx";
 import "uplot/dist/uPlot.min.css";
 import "./page.css";
 import { render } from "preact";
-import { useState } from "preact/hooks";
+import { useRef } from "preact/hooks";
+import type { ClusterUsage, UIState } from "../ui-state.ts";
 import { useClusterStream } from "./cluster-stream.ts";
 import type { ClusterView } from "./cluster-view.ts";
 import { clockText } from "./format.ts";
 import { useKeys } from "./keys.ts";
+import { isFolded } from "./list-choice.ts";
 import { LogDialog } from "./log-dialog.tsx";
 import { NodeMap } from "./node-map.tsx";
+import { Panel } from "./panel.tsx";
 import { ProblemList } from "./problem-list.tsx";
 import { healthOf, problemsOf } from "./problems.ts";
-import { linkTo, useRoute } from "./route.ts";
+import { closeLog, linkTo, useRoute } from "./route.ts";
+import { useKeptScrollPosition } from "./scroll-position.ts";
 import { ServiceDetail } from "./service-detail.tsx";
-import { type ListChoice, listedStacks } from "./service-list.ts";
+import { listedStacks } from "./service-list.ts";
 import { ServiceTable } from "./service-table.tsx";
 import { TopBar } from "./top-bar.tsx";
 
 function Page() {
   const view = useClusterStream();
   const { state, usage, outdated } = view;
-  const { chosenID, taskID } = useRoute();
-  const [choice, setChoice] = useState<ListChoice>({ text: "", shown: "all", sort: "name" });
-  const [folded, onFold] = useFolded();
+  const { choice, chosenID, taskID } = useRoute();
+  useKeptScrollPosition(state !== undefined);
   const problems = state === undefined ? [] : problemsOf(state);
   const stacks = state === undefined ? [] : listedStacks(state, usage, choice);
   const listedIDs = stacks.flatMap(({ stack, services }) =>
-    folded.has(stack) ? [] : services.map(({ ID }) => ID),
+    isFolded(stack, choice) ? [] : services.map(({ ID }) => ID),
   );
   useKeys({ state, listedIDs });
-  const service = chosenID === undefined ? undefined : state?.services[chosenID];
-  const node = chosenID === undefined ? undefined : state?.nodes[chosenID];
   const shared = state && { state, usage, chosen: chosenID };
   return (
     <>
-      <TopBar
-        state={state}
-        health={healthOf(view, problems)}
-        choice={choice}
-        onChoice={setChoice}
-      />
-      <Notice {...view} />
-      {shared !== undefined && (
-        <main data-outdated={outdated !== undefined}>
-          <div class="overview">
-            <ProblemList problems={problems} isNamed />
-            <NodeMap {...shared} text={choice.text} />
-            <ServiceTable {...shared} stacks={stacks} folded={folded} onFold={onFold} />
-            {usage.problem !== undefined && (
-              <small>CPU and memory are unknown: {usage.problem}</small>
-            )}
-          </div>
-          {service !== undefined && (
-            <ServiceDetail key={service.ID} {...shared} service={service} />
+      <TopBar state={state} health={healthOf(view, problems)} choice={choice} />
+      <main data-outdated={outdated !== undefined} data-searching={choice.text.trim() !== ""}>
+        <div class="overview">
+          <Notice {...view} />
+          {shared !== undefined && (
+            <>
+              <ProblemList problems={problems} isNamed />
+              <NodeMap {...shared} text={choice.text} />
+              <ServiceTable {...shared} stacks={stacks} choice={choice} />
+            </>
           )}
-          {node !== undefined && (
-            <NodeDetail
-              key={node.ID}
-              node={node}
-              usage={usage}
-              onSearch={(text) => setChoice({ ...choice, text })}
-            />
+          {usage.problem !== undefined && (
+            <small class="unanswered">CPU and memory are unknown: {usage.problem}</small>
           )}
-        </main>
-      )}
+        </div>
+        {shared !== undefined && chosenID !== undefined && (
+          <Chosen key={chosenID} {...shared} id={chosenID} />
+        )}
+      </main>
       {state !== undefined && chosenID !== undefined && taskID !== undefined && (
         <LogDialog
-          key={taskID}
+          key={linkTo(chosenID, taskID)}
           serviceID={chosenID}
           taskID={taskID}
           state={state}
           isOutdated={outdated !== undefined}
-          onClose={() => location.replace(linkTo(chosenID))}
+          onClose={() => closeLog(chosenID)}
         />
       )}
     </>
@@ -90,15 +80,24 @@ function Notice({ state, outdated }: ClusterView) {
   );
 }
 
-/** The stacks whose services are hidden, and a function that hides or shows one. */
-function useFolded() {
-  const [folded, setFolded] = useState<ReadonlySet<string>>(new Set());
-  const toggle = (stack: string) => {
-    const next = new Set(folded);
-    if (!next.delete(stack)) next.add(stack);
-    setFolded(next);
-  };
-  return [folded, toggle] as const;
+interface ChosenProps {
+  readonly id: string;
+  readonly state: UIState;
+  readonly usage: ClusterUsage;
+}
+
+/** The panel of a service or node. It stays open after their removal, and says so. */
+function Chosen({ id, state, usage }: ChosenProps) {
+  const [service, node] = [state.services[id], state.nodes[id]];
+  const name = useRef(id);
+  name.current = service?.Name ?? node?.Hostname ?? name.current;
+  if (service !== undefined) return <ServiceDetail service={service} state={state} usage={usage} />;
+  if (node !== undefined) return <NodeDetail node={node} usage={usage} />;
+  return (
+    <Panel kind="Missing" name={name.current} tone="idle" word="removed" action={null}>
+      <p class="none">The cluster has no such service or node any more.</p>
+    </Panel>
+  );
 }
 
 render(<Page />, document.body);

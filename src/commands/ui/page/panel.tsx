@@ -1,11 +1,12 @@
 /** The panel of the chosen service or node, and its list of facts. */
 import type { ComponentChildren } from "preact";
+import { Breakable } from "./breakable.tsx";
 import type { Tone } from "./looks.ts";
 import { NOTHING_CHOSEN } from "./route.ts";
 import { ToneMark } from "./tone-mark.tsx";
 
 export interface PanelProps {
-  readonly kind: "Service" | "Node";
+  readonly kind: "Service" | "Node" | "Missing";
   readonly name: string;
   readonly tone: Tone;
   readonly word: string;
@@ -18,7 +19,9 @@ export function Panel({ kind, name, tone, word, action, children }: PanelProps) 
   return (
     <aside aria-label={`${kind} ${name}`} class="card">
       <header>
-        <h2>{name}</h2>
+        <h2>
+          <Breakable text={name} />
+        </h2>
         <span class={`pill ${tone}`}>
           <ToneMark tone={tone} /> {word}
         </span>

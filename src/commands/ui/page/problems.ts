@@ -55,7 +55,9 @@ export function problemsOfService(service: UIService, state: UIState): readonly 
   return service.Causes.map((cause) => ({
     ...cause,
     ...subject,
-    taskID: newestTaskWithLog(cause.TaskIDs.flatMap((id) => state.tasks[id] ?? []))?.ID,
+    taskID: state.showsLogs
+      ? newestTaskWithLog(cause.TaskIDs.flatMap((id) => state.tasks[id] ?? []))?.ID
+      : undefined,
   }));
 }
 

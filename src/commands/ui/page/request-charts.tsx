@@ -26,8 +26,8 @@ export function RequestCharts({ service: { ID }, state }: RequestChartsProps) {
       <h3>Requests in the last minute</h3>
       <FactList
         facts={{
-          Status: statusText(ID, recent) || "none",
-          Latency: latencyText(ID, recent) || "no response",
+          Status: statusText(ID, recent) || (state.rates === null ? "unknown" : "none"),
+          Latency: latencyText(ID, recent) || (state.rates === null ? "unknown" : "no response"),
         }}
       />
       <h3>Requests since the page was opened</h3>

@@ -1,13 +1,10 @@
 /** One service: its problems, its tasks, its traffic, and which node sends clients to which task. */
 
-import { useState } from "preact/hooks";
-import type { OverviewTask } from "../../../daemon/api/weft/reports/overview-answer.ts";
 import type { ClusterUsage, ServiceSetup, UIService, UIState } from "../ui-state.ts";
 import { useAnswer } from "./ask-server.ts";
 import { FlowTable } from "./flow-table.tsx";
 import { agoText, bytesText, countText, rateText, updateText } from "./format.ts";
-import { endedTasks, tasksOfService, toneOfService } from "./looks.ts";
-import { PacketTrace, type TraceRequest } from "./packet-trace.tsx";
+import { silentHosts, tasksOfService, toneOfService } from "./looks.ts";
 import { FactList, Panel } from "./panel.tsx";
 import { ProblemList } from "./problem-list.tsx";
 import { problemsOfService } from "./problems.ts";
@@ -26,10 +23,9 @@ export interface ServiceDetailProps {
 }
 
 export function ServiceDetail({ service, state, usage }: ServiceDetailProps) {
-  const [asked, setAsked] = useState<TraceRequest>();
   const tasks = tasksOfService(service.ID, state);
   const tone = toneOfService(service);
-  const action = (
+  const action = state.showsLogs && (
     <a class="button" href={linkTo(service.ID, ALL_TASKS)}>
       Log
     </a>
@@ -39,10 +35,9 @@ export function ServiceDetail({ service, state, usage }: ServiceDetailProps) {
       <ProblemList problems={problemsOfService(service, state)} isNamed={false} />
       <Facts service={service} />
       <TaskTable tasks={tasks} state={state} usage={usage} />
-      <FlowTable service={service} state={state} onTrace={setAsked} />
-      {asked !== undefined && <PacketTrace key={JSON.stringify(asked)} request={asked} />}
+      <FlowTable service={service} state={state} />
       {service.Routes && <RequestCharts service={service} state={state} />}
-      <Charts service={service} state={state} tasks={tasks} />
+      <Charts service={service} state={state} />
     </Panel>
   );
 }
@@ -77,41 +72,36 @@ function Facts({ service }: Pick<ServiceDetailProps, "service">) {
     <>
       <FactList facts={facts} />
       {problem !== undefined && (
-        <small>Its allowed clients, networks, mounts and constraints are unknown. {problem}</small>
+        <small class="unanswered">
+          Its allowed clients, networks, mounts and constraints are unknown. {problem}
+        </small>
       )}
     </>
   );
 }
 
-interface ChartsProps extends Pick<ServiceDetailProps, "service" | "state"> {
-  readonly tasks: readonly OverviewTask[];
-}
-
-function Charts({ service, state, tasks }: ChartsProps) {
+function Charts({ service, state }: Omit<ServiceDetailProps, "usage">) {
   const ports = service.Ports.map(portKeyOf);
   const marks = state.marks.filter(({ Kind, ID }) => Kind === "node" || ID === service.ID);
-  const shared = { marks, now: state.at };
-  const traffic = { ...shared, ports, steps: state.steps };
-  const counts = {
-    ...shared,
-    steps: endedTasks(tasks),
-    field: 0,
-    isCount: true,
-    format: String,
-  } as const;
+  const traffic = { marks, now: state.at, ports, steps: state.steps };
+  const hasTraffic = ports.length > 0 || service.Routes !== undefined;
+  const silent = silentHosts(
+    state.silentNodes.filter((id) => state.nodes[id]?.State !== "down"),
+    state,
+  );
+  if (!hasTraffic && marks.length === 0) return null;
   return (
     <section>
-      <h3>Last 15 minutes</h3>
-      <div class="charts">
-        {ports.length > 0 && (
-          <>
-            <TrafficChart {...traffic} field={0} format={rateText} label="Connections per second" />
-            <TrafficChart {...traffic} field={1} format={bytesText} label="Bytes per second" />
-          </>
-        )}
-        <TrafficChart {...counts} ports={["failed"]} label="Failed tasks" tone="failing" />
-        <TrafficChart {...counts} ports={["ended"]} label="Drained or completed tasks" />
-      </div>
+      {(ports.length > 0 || marks.length > 0) && <h3>Last 15 minutes</h3>}
+      {ports.length > 0 && (
+        <div class="charts">
+          <TrafficChart {...traffic} field={0} format={rateText} label="Connections per second" />
+          <TrafficChart {...traffic} field={1} format={bytesText} label="Bytes per second" />
+        </div>
+      )}
+      {hasTraffic && silent.length > 0 && (
+        <small>The traffic is unknown without an answer from {silent.join(", ")}.</small>
+      )}
       <ul class="marks">
         {marks.slice(-MARKS_LISTED).map(({ At, Kind, Name, State }) => (
           <li key={`${At} ${Name}`} class={`of-${Kind}`}>

@@ -2,8 +2,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { aCause, aNode, aService, aTask, stateWith } from "../testing/ui-objects.ts";
 import { NO_USAGE } from "../ui-state.ts";
+import { choiceOf, type ListChoice, queryOf } from "./list-choice.ts";
 import { mappedNodes } from "./node-list.ts";
-import { type ListChoice, listedStacks, neighbourOf } from "./service-list.ts";
+import { listedStacks, neighbourOf } from "./service-list.ts";
 
 const at = (PublishedPort: number, Protocol = "tcp") => ({
   Ports: [{ Protocol, PublishedPort, TargetPort: 80, Mode: "ingress" }],
@@ -29,10 +30,16 @@ const STATE = {
 const USAGE = { ...NO_USAGE, services: { web10: { CPUPercent: 3 }, db: { MemoryBytes: 5 } } };
 
 function list(choice: Partial<ListChoice> = {}): string {
-  return listedStacks(STATE, USAGE, { text: "", shown: "all", sort: "name", ...choice })
+  return listedStacks(STATE, USAGE, { ...choiceOf(""), ...choice })
     .map(({ stack, services }) => `${stack}(${services.map(({ ID }) => ID).join(" ")})`)
     .join(" ");
 }
+
+test("the address keeps the list's choice, and has no default or unknown value", () => {
+  const choice = { text: "a&b #", shown: "updating", sort: "CPU", folded: ["", "shop"] } as const;
+  assert.deepEqual(choiceOf(queryOf(choice)), choice);
+  assert.equal(queryOf(choiceOf("?show=some&sort=age")), "");
+});
 
 test("services are grouped by stack, and sorted as people count", () => {
   assert.equal(list(), "monitoring(graphs) shop(web2 web10) (db)");

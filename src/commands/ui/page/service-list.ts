@@ -4,25 +4,9 @@ import type { OverviewService } from "../../../daemon/api/weft/reports/overview-
 import { requestKey } from "../request-counts.ts";
 import type { Carried, ClusterUsage, UIState } from "../ui-state.ts";
 import { inOrder } from "./format.ts";
+import type { ListChoice } from "./list-choice.ts";
 import { hasEnded } from "./looks.ts";
 import { hasProblem } from "./problems.ts";
-
-export const SHOWN = ["all", "with problems", "updating"] as const;
-export const SORTS = [
-  "name",
-  "restarts",
-  "CPU",
-  "memory",
-  "connections",
-  "traffic",
-  "tasks",
-] as const;
-
-export interface ListChoice {
-  readonly text: string;
-  readonly shown: (typeof SHOWN)[number];
-  readonly sort: (typeof SORTS)[number];
-}
 
 export interface StackGroup {
   /** Empty for the services without a stack. */
@@ -47,7 +31,7 @@ export function seriesOf({ ID, Ports, Routes }: OverviewService): readonly strin
 export function rateOf(service: OverviewService, rates: UIState["rates"]): Carried {
   let [connections, bytes] = [0, 0];
   for (const key of seriesOf(service)) {
-    const rate = rates[key] ?? [0, 0];
+    const rate = rates?.[key] ?? [0, 0];
     connections += rate[0];
     bytes += rate[1];
   }

@@ -1,9 +1,10 @@
 /** The services, grouped by stack. */
 import { memo } from "preact/compat";
-import { useEffect, useRef } from "preact/hooks";
+import { useLayoutEffect, useRef } from "preact/hooks";
 import type { OverviewService } from "../../../daemon/api/weft/reports/overview-answer.ts";
 import { HISTORY_STEPS } from "../../../shared/mesh/traffic-history.ts";
 import type { ClusterUsage, UIState } from "../ui-state.ts";
+import { Breakable } from "./breakable.tsx";
 import { SPARKLINE_HEIGHT, sparklineOf } from "./chart-points.ts";
 import {
   countText,
@@ -12,14 +13,19 @@ import {
   memoryText,
   portsText,
   rateText,
+  releaseText,
   stackPrefix,
   tasksText,
 } from "./format.ts";
+import { isFolded, isNarrowed, type ListChoice } from "./list-choice.ts";
 import { toneOfService } from "./looks.ts";
 import { hasProblem } from "./problems.ts";
-import { linkTo } from "./route.ts";
+import { choose, linkTo } from "./route.ts";
 import { isUpdating, rateOf, type StackGroup, seriesOf } from "./service-list.ts";
 import { ToneMark } from "./tone-mark.tsx";
+
+/** Further host names of a service are counted. Its panel has them. */
+const ROUTES_LISTED = 2;
 
 /** Each head with the class of its column. Narrow tables leave some columns out. */
 const COLUMNS = {
@@ -38,9 +44,8 @@ export interface ServiceTableProps {
   readonly state: UIState;
   readonly usage: ClusterUsage;
   readonly stacks: readonly StackGroup[];
-  readonly folded: ReadonlySet<string>;
+  readonly choice: ListChoice;
   readonly chosen: string | undefined;
-  readonly onFold: (stack: string) => void;
 }
 
 export function ServiceTable(props: ServiceTableProps) {
@@ -70,28 +75,46 @@ export function ServiceTable(props: ServiceTableProps) {
 }
 
 function Stack(props: ServiceTableProps & StackGroup) {
-  const { state, usage, stack, services, chosen, onFold } = props;
-  const isFolded = props.folded.has(stack);
+  const { state, usage, stack, services, chosen, choice } = props;
+  const isOpen = !isFolded(stack, choice);
+  const folded = isOpen ? [...choice.folded, stack] : choice.folded.filter((one) => one !== stack);
+  // A stack can have the name of a property of all objects.
+  const release = Object.hasOwn(state.releases, stack) ? state.releases[stack] : undefined;
   const problemCount = services.filter(hasProblem).length;
   return (
     <tbody>
-      {(stack !== "" || props.stacks.length > 1 || isFolded) && (
+      {(stack !== "" || props.stacks.length > 1 || !isOpen) && (
         <tr class="stack">
           <th scope="rowgroup">
-            <button type="button" aria-expanded={!isFolded} onClick={() => onFold(stack)}>
+            <button
+              type="button"
+              aria-expanded={isOpen}
+              disabled={isNarrowed(choice)}
+              onClick={() => choose({ folded }, "replaceState")}
+            >
               {stack || "No stack"} <small>{countText(services.length, "service")}</small>
               {problemCount > 0 && (
                 <small class="failing toned">{problemCount} with problems</small>
+              )}
+              {release !== undefined && (
+                <small
+                  class={release.Result === "failed" ? "release failing toned" : "release"}
+                  title={new Date(release.Since).toLocaleString()}
+                >
+                  {releaseText(release, state.at)}
+                </small>
               )}
             </button>
           </th>
         </tr>
       )}
-      {!isFolded &&
+      {isOpen &&
         services.map((service) => {
           const measured = service.Running > 0 ? usage.services[service.ID] : undefined;
           const ports = seriesOf(service);
-          const series = { ports, now: state.at, steps: state.steps, field: 0 } as const;
+          const since = service.Routes === undefined ? 0 : state.openedAt;
+          const series = { ports, since, now: state.at, steps: state.steps, field: 0 } as const;
+          const hasRate = ports.length > 0 && state.rates !== null;
           return (
             <ServiceRow
               key={service.ID}
@@ -99,7 +122,7 @@ function Stack(props: ServiceTableProps & StackGroup) {
               isChosen={service.ID === chosen}
               cpu={cpuText(measured?.CPUPercent)}
               memory={memoryText(measured?.MemoryBytes)}
-              rate={ports.length === 0 ? "" : rateText(rateOf(service, state.rates)[0])}
+              rate={hasRate ? rateText(rateOf(service, state.rates)[0]) : ""}
               sparkline={ports.length === 0 ? "" : sparklineOf(series)}
             />
           );
@@ -122,9 +145,8 @@ const ServiceRow = memo(function ServiceRow(props: ServiceRowProps) {
   const { service, isChosen, cpu, memory, rate, sparkline } = props;
   const { ID, Name, Condition, Summary, Causes, Restarts, Image } = service;
   const tone = toneOfService(service);
-  const prefix = stackPrefix(service);
   const row = useRef<HTMLTableRowElement>(null);
-  useEffect(() => {
+  useLayoutEffect(() => {
     if (isChosen) row.current?.scrollIntoView({ block: "nearest" });
   }, [isChosen]);
   return (
@@ -132,8 +154,7 @@ const ServiceRow = memo(function ServiceRow(props: ServiceRowProps) {
       <th scope="row" class="name" title={Name}>
         <ToneMark tone={tone} label={Condition} />{" "}
         <a href={linkTo(ID)}>
-          {prefix !== "" && <span class="prefix">{prefix}</span>}
-          {Name.slice(prefix.length)}
+          <Breakable text={Name.slice(stackPrefix(service).length)} />
         </a>
       </th>
       <td class="state" title={Causes[0]?.Problem ?? Summary}>
@@ -147,15 +168,15 @@ const ServiceRow = memo(function ServiceRow(props: ServiceRowProps) {
       <td class="cpu number">{cpu}</td>
       <td class="memory number">{memory}</td>
       <td class="image" title={Image}>
-        {imageText(Image)}
+        <Breakable text={imageText(Image)} />
       </td>
       <td class="ports" title={portsText(service)}>
-        {portsText(service)}
+        <Breakable text={portsText(service, ROUTES_LISTED)} />
       </td>
       <td class="rate number">
         {sparkline !== "" && (
           <svg viewBox={`0 0 ${HISTORY_STEPS} ${SPARKLINE_HEIGHT}`} aria-hidden="true">
-            <polyline points={sparkline} />
+            <path d={sparkline} />
           </svg>
         )}
         <span>{rate}</span>

@@ -72,14 +72,14 @@ function TaskRows({ task, state, usage, isRepeated }: TaskRowsProps) {
           <ToneMark tone={tone} /> {task.Canary ? "canary" : task.Slot} <span>{word}</span>
         </th>
         <td>{state.nodes[task.NodeID]?.Hostname}</td>
-        <td class="number">{agoText(Date.parse(task.Since), state.at)}</td>
+        <td class="number">{word !== "lost" && agoText(Date.parse(task.Since), state.at)}</td>
         <td class="number">{cpuText(measured?.CPUPercent)}</td>
         <td class="number">
           {memoryText(measured?.MemoryBytes)}
           {limit !== undefined && <small class="limit"> of {memoryText(limit)}</small>}
         </td>
         <td class="number">
-          {hasLog(task) && (
+          {state.showsLogs && hasLog(task) && (
             <a class="button" href={linkTo(task.ServiceID, task.ID)}>
               Log
             </a>

@@ -2,19 +2,26 @@
 import { useEffect } from "preact/hooks";
 import type { UIState } from "../ui-state.ts";
 import { countText } from "./format.ts";
+import { type ListChoice, SHOWN, SORTS } from "./list-choice.ts";
 import type { Health } from "./problems.ts";
-import { type ListChoice, SHOWN, SORTS } from "./service-list.ts";
+import { choose } from "./route.ts";
 import { ToneMark } from "./tone-mark.tsx";
 
 export interface TopBarProps {
   readonly state: UIState | undefined;
   readonly health: Health;
   readonly choice: ListChoice;
-  readonly onChoice: (choice: ListChoice) => void;
 }
 
-export function TopBar({ state, health, choice, onChoice }: TopBarProps) {
+export function TopBar({ state, health, choice }: TopBarProps) {
   useEffect(() => showInTab(health), [health.text, health.tone]);
+  const narrow: typeof choose = (...how) => {
+    choose(...how);
+    scrollTo(0, 0);
+  };
+  // A search is one step for the back button, and so is its removal.
+  const search = (text: string) =>
+    narrow({ text }, text === "" || choice.text === "" ? "pushState" : "replaceState");
   return (
     <header class="top">
       <h1>Weft</h1>
@@ -28,19 +35,19 @@ export function TopBar({ state, health, choice, onChoice }: TopBarProps) {
           placeholder="Search ( / )"
           aria-label="Search services and nodes"
           value={choice.text}
-          onInput={({ currentTarget }) => onChoice({ ...choice, text: currentTarget.value })}
+          onInput={({ currentTarget }) => search(currentTarget.value)}
         />
         <Select
           label="Show"
           words={SHOWN}
           value={choice.shown}
-          onChange={(shown) => onChoice({ ...choice, shown })}
+          onChange={(shown) => narrow({ shown }, "pushState")}
         />
         <Select
           label="Sort by"
           words={SORTS}
           value={choice.sort}
-          onChange={(sort) => onChoice({ ...choice, sort })}
+          onChange={(sort) => narrow({ sort }, "pushState")}
         />
       </search>
     </header>

@@ -14,7 +14,7 @@ export interface ChartProps extends Series {
 }
 
 const HEIGHT = 96;
-/** The distances between an axis' labels are whole numbers, because half a byte or task has no text of its own. */
+/** The distances between an axis' labels are whole numbers, because half a byte has no text of its own. */
 const AXIS_STEPS = Array.from({ length: 13 }, (_, power) =>
   [1, 2, 5].map((digit) => digit * 10 ** power),
 ).flat();

@@ -76,9 +76,12 @@ export function stateWith(
     nodes: byID(objects.filter((one) => "Hostname" in one)),
     services: byID(objects.filter((one) => "Image" in one)),
     tasks: byID(objects.filter((one) => "ServiceID" in one)),
+    releases: {},
     marks: [],
     steps: [],
     openedAt: 0,
+    silentNodes: [],
     rates: {},
+    showsLogs: true,
   };
 }
