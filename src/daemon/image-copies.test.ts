@@ -14,6 +14,7 @@ import { FakeClock } from "../base/testing/fake-clock.ts";
 import { diagnoser } from "../manager/causes/diagnosis.ts";
 import { ImageBroker } from "../manager/dispatcher/images/image-broker.ts";
 import type { ImageSession } from "../manager/dispatcher/images/image-providers.ts";
+import { deleteRelease, putRelease, type Release } from "../manager/store/records/releases.ts";
 import { createMemoryStore } from "../manager/store/testing/memory-store.ts";
 import { ImageArchives } from "../node/agent/images/image-archives.ts";
 import { NodeImages } from "../node/agent/images/node-images.ts";
@@ -59,14 +60,18 @@ async function cluster(t: TestContext, ...holders: readonly string[]) {
     const directory = mkdtempSync(join(tmpdir(), "weft-images-"));
     directories.set(nodeID, directory);
     const archives = new ImageArchives(directory);
-    const images = new NodeImages({ store: own, archives, clock: nodeClock, log });
+    const path = `${directory}.json`;
+    const images = new NodeImages({ store: own, archives, path, clock: nodeClock, log });
     images.setLeader(async () => connect((port.address() as AddressInfo).port, "127.0.0.1"));
     const session: ImageSession = {
       nodeID,
       askImage: (...asked) => images.send(...asked),
-      keepImages: (question, list) =>
-        images.keep(list, (held) =>
-          broker.providers.onAnswer(session, create(HeldImagesSchema, { question, ...held })),
+      keepImages: (question, list, uses) =>
+        images.keep(
+          list,
+          (held) =>
+            broker.providers.onAnswer(session, create(HeldImagesSchema, { question, ...held })),
+          uses,
         ),
     };
     sessions.set(nodeID, session);
@@ -74,6 +79,7 @@ async function cluster(t: TestContext, ...holders: readonly string[]) {
     t.after(() => {
       images.stop();
       port.close();
+      rmSync(path, { force: true });
       rmSync(directory, { recursive: true, maxRetries: 5 });
     });
   }
@@ -348,6 +354,34 @@ test("archives and copies go with the service, and the user's image stays", asyn
   await store.update((tx) => tx.delete("service", service.id));
   broker.providers.markDirty();
   await settle(() => filesOf("n1").length + filesOf("n3").length + n1.all.size === 0);
+  assert.deepEqual([...n3.all], [IMAGE.id]);
+});
+
+test("a kept release's build survives a prune, and goes with the release", async (t) => {
+  const { n1, n3, settle, archivers, store, broker, start } = await cluster(t, "n3");
+  const name = "weft.invalid/shop/web:1";
+  const spec = { containerSpec: { image: name }, pinnedImage: OTHER };
+  const createdAt = "2027-01-01T00:00:00Z";
+  const release: Release = {
+    ...{ stack: "shop", number: 1, createdAt, user: "ada", files: [] },
+    specs: [makeService({ task: spec }).spec],
+    state: { kind: "good", at: createdAt },
+  };
+  await store.update((tx) => putRelease(tx, release));
+  n3.all.add(OTHER.id);
+  n3.tags.set(name, OTHER);
+  broker.providers.markDirty();
+  await settle(() => archivers() === "n1 n3" && broker.providers.of(OTHER.id).length === 2);
+  await settle(() =>
+    broker.providers
+      .archivers(OTHER.id)
+      .every(({ nodeID }) => !broker.providers.isAskedToArchive(nodeID, OTHER.id)),
+  );
+  n1.prune();
+  assert.equal(await start("n1", { spec, isAssigned: false, isPulled: true }), OTHER.id);
+  await store.update((tx) => deleteRelease(tx, release));
+  broker.providers.markDirty();
+  await settle(() => !n1.all.has(OTHER.id) && !n3.all.has(OTHER.id));
   assert.deepEqual([...n3.all], [IMAGE.id]);
 });
 

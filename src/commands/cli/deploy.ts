@@ -47,6 +47,8 @@ const OPTIONS = {
   },
   strict: { kind: "boolean", help: "deploy nothing if anything is not converted" },
   prune: { kind: "boolean", help: "remove the stack's services that have left the file" },
+  pull: { kind: "boolean", help: "build on the registry's present base images" },
+  "no-cache": { kind: "boolean", help: "build without the cache" },
   "dry-run": {
     kind: "boolean",
     help: "only check, and list the changes with the converter's notes",
@@ -157,7 +159,7 @@ async function prepare(options: Options, input: string, workplace: Workplace): P
   const { build, stack } = source;
   let plan = await checkedPlan(options, source);
   if (build !== undefined && !options["dry-run"]) {
-    await buildImages(build, workplace);
+    await buildImages(build, options, workplace);
     plan = await checkedPlan(options, source);
   }
   print([

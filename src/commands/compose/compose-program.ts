@@ -123,7 +123,7 @@ function namedFiles({ file }: ComposeOptions): readonly string[] {
   return file.length > 0 || !files ? file : files.split(separator || delimiter);
 }
 
-function projectDirectory(options: ComposeOptions): string {
+export function projectDirectory(options: ComposeOptions): string {
   const [first] = namedFiles(options);
   const named =
     options["project-directory"] ?? (first && existsSync(first) ? dirname(first) : undefined);

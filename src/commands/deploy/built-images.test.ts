@@ -1,11 +1,21 @@
-/** A script takes the place of Compose. test/e2e/slow/deploy-cases.ts has real builds. */
+/** A script takes the place of Compose. test/e2e/slow/releases.test.ts has real builds. */
 import assert from "node:assert/strict";
-import { mkdtempDisposableSync, writeFileSync } from "node:fs";
+import { mkdtempDisposableSync, readFileSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { type Build, buildImages } from "./built-images.ts";
+import { isImageReference } from "../../daemon/api/services/image-reference.ts";
+import { type Build, buildImages, builtImagesOf } from "./built-images.ts";
 
+const PROJECT = {
+  name: "shop",
+  services: {
+    web: { image: "app:1", build: { context: "/shop", args: { PRICE: "$5" }, tags: ["app:new"] } },
+    worker: { image: "docker.io/library/app:1" },
+    job: { build: { context: "/job" }, depends_on: { web: {}, off: { required: false } } },
+    db: { image: "postgres" },
+  },
+};
 const BUILD: Build = {
   compose: { command: ["docker-compose"], environment: {} },
   options: {
@@ -15,20 +25,56 @@ const BUILD: Build = {
     "project-name": undefined,
     "project-directory": undefined,
   },
-  input: "",
-  images: [],
+  project: PROJECT,
+  images: builtImagesOf(PROJECT, "prod"),
 };
 
-async function buildWith(script: string): Promise<void> {
+/** Resolves with the output of the script, and the arguments of `docker` after it. */
+async function buildWith(script: string, flags = {}): Promise<string> {
   using directory = mkdtempDisposableSync(join(tmpdir(), "weft-build-"));
   const { path } = directory;
-  writeFileSync(join(path, "docker-compose"), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
-  const { signal } = new AbortController();
-  await buildImages(BUILD, { environment: { PATH: path }, directory: path, signal });
+  const programs = { "docker-compose": script, docker: 'echo "$@"' };
+  for (const [name, text] of Object.entries(programs))
+    writeFileSync(join(path, name), `#!/bin/sh\nexec >>${path}/out\n${text}\n`, { mode: 0o755 });
+  const environment = { PATH: `${path}:/bin`, DOCKER_DEFAULT_PLATFORM: "linux/s390x" };
+  const workplace = { environment, directory: path, signal: new AbortController().signal };
+  await buildImages(BUILD, { pull: false, "no-cache": false, ...flags }, workplace);
+  return readFileSync(join(path, "out"), "utf8");
 }
 
 test("a build fails with any exit status but 0, and when Compose is killed", async () => {
   await buildWith("exit 0");
   for (const script of ["exit 1", "exit 17", "kill -KILL $$"])
     await assert.rejects(buildWith(script), /the build has failed/, script);
+});
+
+test("no two deploys or services share a name, and each name is valid", () => {
+  const services = { A_b: { build: {} }, "a-b": { build: {} }, _: { build: {} } };
+  const names = ["My_.shop", "My_.shop"]
+    .flatMap((stack) => builtImagesOf({ name: "shop", services }, stack))
+    .map(({ name }) => name);
+  assert.equal(new Set(names).size, 6);
+  assert.ok(names.every(isImageReference), names.join());
+});
+
+test("the builder sets the names of all services with its image, and Compose's own name goes", async () => {
+  const [project = "", removed] = (await buildWith("cat")).split(/^(?=image rm)/m);
+  const { web, job } = JSON.parse(project).services;
+  const [forWeb, forWorker, forJob, ...others] = BUILD.images.map(({ name }) => name);
+  assert.match(forWorker ?? "", /^weft\.invalid\/prod\/worker:/);
+  assert.deepEqual(
+    [web.build.tags, job.build.tags, web.build.args, others],
+    [["app:new", forWeb, forWorker], [forJob], { PRICE: "$$5" }, []],
+  );
+  assert.deepEqual(job.depends_on, ["web"]);
+  assert.equal(removed, "image rm --no-prune -- shop-job\n");
+});
+
+test("a build gets --pull and --no-cache, and a platform that hides the one in .env", async () => {
+  const script = 'echo "$@"; printenv DOCKER_DEFAULT_PLATFORM';
+  assert.match(await buildWith(script), / build\n\nimage/);
+  assert.match(
+    await buildWith(script, { pull: true, "no-cache": true }),
+    / build --pull --no-cache\n/,
+  );
 });

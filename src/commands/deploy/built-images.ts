@@ -1,92 +1,151 @@
 /** The images that a deploy builds. The manager's Engine builds them, so they suit the servers' processor. */
 import { spawn } from "node:child_process";
+import { randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { type Json, recordOf, stringOf } from "../../base/data/decode.ts";
+import { type Json, listOf, recordOf, stringOf } from "../../base/data/decode.ts";
 import { SystemError } from "../../base/errors.ts";
 import { runProgram } from "../../base/process/program.ts";
+import { buildName } from "../../shared/cluster/build-names.ts";
 import { isSameImage } from "../../shared/cluster/image-names.ts";
 import {
   type ComposeOptions,
   type ComposeProgram,
+  projectDirectory,
   projectFlags,
 } from "../compose/compose-program.ts";
+import { formatStack } from "../compose/escapes.ts";
 import type { Workplace } from "./stack-deploy.ts";
 
+/** The image of one service. */
 export interface BuiltImage {
-  /** The name that Compose gives it. */
+  /** The service's key in the file. */
+  readonly key: string;
+  /** The key of the service whose `build` makes the image. That is another one if this service only names its image. */
+  readonly builder: string;
+  /** Only this deploy gives this name. */
   readonly name: string;
-  /**
-   * The name under which tasks run it: PROJECT-SERVICE. A registry may have an older image of the file's own name, and
-   * Docker's CLI would choose that one.
-   */
-  readonly runsAs: string;
-}
-
-/** `docker tag` is ended after this time. */
-const TAG_MS_MAX = 120_000;
-
-export function builtImagesOf(project: Json): readonly BuiltImage[] {
-  return Object.entries(recordOf(project["services"])).flatMap(([key, service]) => {
-    const { build, image } = recordOf(service);
-    const byDefault = `${stringOf(project["name"])}-${key}`;
-    return build === undefined
-      ? []
-      : { name: stringOf(image) ?? byDefault, runsAs: byDefault.toLowerCase() };
-  });
-}
-
-/** Gives the built images to all services that name them, also to those without a `build` of their own. */
-export function withBuiltImages(
-  stack: Json,
-  images: readonly BuiltImage[],
-): { readonly stack: Json; readonly keys: readonly string[] } {
-  const services = recordOf(stack["services"]);
-  const built = Object.entries(services).flatMap(([key, service]) => {
-    const image = images.find(({ name }) =>
-      isSameImage(name, stringOf(recordOf(service)["image"]) ?? ""),
-    );
-    return image === undefined
-      ? []
-      : [[key, { ...recordOf(service), image: image.runsAs }] as const];
-  });
-  return {
-    stack: { ...stack, services: { ...services, ...Object.fromEntries(built) } },
-    keys: built.map(([key]) => key),
-  };
 }
 
 export interface Build {
   readonly compose: ComposeProgram;
   readonly options: ComposeOptions;
-  /** The content of the file `-`. */
-  readonly input: string;
+  /** As Compose has printed it. */
+  readonly project: Json;
   readonly images: readonly BuiltImage[];
+}
+
+/** Options of `docker compose build`. */
+export interface BuildFlags {
+  readonly pull: boolean;
+  readonly "no-cache": boolean;
+}
+
+/** `docker image rm` is ended after this time. */
+const UNTAG_MS_MAX = 60_000;
+/** These settings count before those of the user's shell and `.env`. */
+const ENVIRONMENT = {
+  // Without a platform, the Engine builds for its own.
+  DOCKER_DEFAULT_PLATFORM: "",
+  // Another builder would leave the image on another Engine.
+  BUILDX_BUILDER: "default",
+  // An attestation has the build's time, and so gives a cached image a new ID.
+  BUILDX_NO_DEFAULT_ATTESTATIONS: "1",
+};
+
+/** Names the images of the services that have a `build`, or the image of one that has. */
+export function builtImagesOf(project: Json, stack: string): readonly BuiltImage[] {
+  const day = new Date().toISOString().slice(0, 10).replaceAll("-", "");
+  const tag = `${day}-${randomBytes(4).toString("hex")}`;
+  const builders = buildersOf(project);
+  const images: BuiltImage[] = [];
+  for (const key of Object.keys(recordOf(project["services"]))) {
+    const builder = builders.includes(key)
+      ? key
+      : builders.find((other) => isSameImage(nameIn(project, other), nameIn(project, key)));
+    if (builder === undefined) continue;
+    const name = buildName(stack, key, tag);
+    // Keys such as `a_b` and `a-b` give one name.
+    const isTaken = images.some((image) => image.name === name);
+    images.push({ key, builder, name: isTaken ? `${name}-${images.length}` : name });
+  }
+  return images;
+}
+
+function buildersOf(project: Json): readonly string[] {
+  const services = Object.entries(recordOf(project["services"]));
+  return services.flatMap(([key, service]) => ("build" in recordOf(service) ? key : []));
+}
+
+/** Compose's name for the service's image. */
+function nameIn(project: Json, key: string): string {
+  return imageIn(project, key) ?? `${stringOf(project["name"])}-${key}`;
+}
+
+function imageIn(project: Json, key: string): string | undefined {
+  return stringOf(recordOf(recordOf(project["services"])[key])["image"]);
+}
+
+export function withBuiltImages(stack: Json, images: readonly BuiltImage[]): Json {
+  const services = Object.entries(recordOf(stack["services"])).map(([key, service]) => {
+    const image = images.find((each) => each.key === key)?.name;
+    return [key, image === undefined ? service : { ...recordOf(service), image }];
+  });
+  return { ...stack, services: Object.fromEntries(services) };
 }
 
 /** Compose prints its progress on standard error. */
 export async function buildImages(
-  { compose, options, input, images }: Build,
-  { environment, signal }: Workplace,
+  build: Build,
+  flags: BuildFlags,
+  workplace: Workplace,
 ): Promise<void> {
-  // These two settings of the user's machine would build for another processor, or on another Engine.
-  const { DOCKER_DEFAULT_PLATFORM: _, ...kept } = environment;
-  // An attestation has the build's time, and so gives a cached image a new ID.
-  const env = { ...kept, BUILDX_BUILDER: "default", BUILDX_NO_DEFAULT_ATTESTATIONS: "1" };
+  const { compose, options, project } = build;
   const [program, ...words] = compose.command;
-  const child = spawn(program, [...words, ...projectFlags(options), "build"], {
-    env,
-    signal,
+  // The directory has `.env`, which can have the secrets of a build.
+  const directory = projectDirectory(options);
+  const args = [
+    ...words,
+    ...projectFlags({ ...options, file: ["-"], "project-directory": directory }),
+    "build",
+    ...(["pull", "no-cache"] as const).flatMap((flag) => (flags[flag] ? `--${flag}` : [])),
+  ];
+  const child = spawn(program, args, {
+    env: { ...workplace.environment, ...ENVIRONMENT },
+    signal: workplace.signal,
     stdio: ["pipe", process.stderr, process.stderr],
   });
-  child.stdin.on("error", () => {}).end(input);
+  child.stdin.on("error", () => {}).end(formatStack(projectToBuild(build)));
   const [status] = (await once(child, "exit")) as [number | null];
+  // All stacks of the project share Compose's own names. Only a Dockerfile's FROM may need them.
+  const unnamed = buildersOf(project).filter((key) => imageIn(project, key) === undefined);
+  await untag(
+    unnamed.map((key) => nameIn(project, key)),
+    workplace,
+  );
   if (status !== 0) throw new SystemError("the build has failed");
-  for (const { name, runsAs } of images.filter((image) => image.name !== image.runsAs)) {
-    const tagged = await runProgram("docker", ["tag", "--", name, runsAs], {
-      environment,
-      signal,
-      deadlineMs: TAG_MS_MAX,
-    });
-    if (tagged.status !== 0) throw new SystemError(tagged.stderr.trim());
-  }
+}
+
+/** The keys that a build reads. The builder itself sets the deploy's names, so no other build can come in between. */
+function projectToBuild({ project, images }: Build): Json {
+  const all = recordOf(project["services"]);
+  const services = Object.entries(all).map(([key, service]) => {
+    const { image, build, platform, depends_on: order } = recordOf(service);
+    // Compose prints no service of another profile, but keeps an optional dependency on it.
+    const depends_on = Object.keys(recordOf(order)).filter((other) => other in all);
+    const names = images.flatMap(({ builder, name }) => (builder === key ? name : []));
+    const tags = [...listOf(recordOf(build)["tags"]), ...names];
+    return [key, { image, platform, depends_on, build: build && { ...recordOf(build), tags } }];
+  });
+  const { name, secrets } = project;
+  return { name, secrets, services: Object.fromEntries(services) };
+}
+
+/** Removes names from the manager's Engine. A name that stays does no harm, so a failure is ignored. */
+export async function untag(
+  names: readonly string[],
+  { environment, signal }: Workplace,
+): Promise<void> {
+  if (names.length === 0) return;
+  const init = { environment, signal, deadlineMs: UNTAG_MS_MAX };
+  await runProgram("docker", ["image", "rm", "--no-prune", "--", ...names], init).catch(() => {});
 }

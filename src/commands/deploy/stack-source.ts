@@ -132,9 +132,9 @@ async function readComposeProject(init: SourceInit & Pick<FilesInit, "compose">)
   if (options.strict && lost.length > 0)
     throw new InvalidParameterError("some keys are not converted, which --strict forbids");
   for (const [path, content] of converted.files) await replaceFile(path, content);
-  const images = builtImagesOf(converted.project);
-  const { stack: json, keys } = withBuiltImages(converted.stack, images);
-  const built = new Set(keys.map((key) => `${name}_${key}`));
+  const images = builtImagesOf(converted.project, name);
+  const json = withBuiltImages(converted.stack, images);
+  const built = new Set(images.map(({ key }) => `${name}_${key}`));
   const stack = { name, files: ["-"], input: formatStack(json), built };
   const { hasFailed, messages, writes } = await rehearse(stack, workplace);
   if (hasFailed) throw new InvalidParameterError(messages);
@@ -142,6 +142,6 @@ async function readComposeProject(init: SourceInit & Pick<FilesInit, "compose">)
     stack,
     writes,
     isConverted: true,
-    ...(images.length > 0 && { build: { compose, options, input, images } }),
+    ...(images.length > 0 && { build: { compose, options, project: converted.project, images } }),
   };
 }

@@ -186,7 +186,8 @@ export class MemberRole implements Startable {
     });
     const { imageStore: store } = components;
     const archives = new ImageArchives(join(init.dataDir, "agent", "images"));
-    this.images = new NodeImages({ store, archives, clock, log: log.child("images") });
+    const path = join(init.dataDir, "agent", "release-images.json");
+    this.images = new NodeImages({ store, archives, path, clock, log: log.child("images") });
     this.agent = new Agent(
       {
         ...components,

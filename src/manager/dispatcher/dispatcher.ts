@@ -31,6 +31,7 @@ import type { ImageSource } from "../../shared/protocol/image-transfer.ts";
 import { rootsOf } from "../ca/cluster-ca.ts";
 import { memberOf } from "../ca/node-ca.ts";
 import { isRebalancingProgress } from "../store/queries/rebalancing.ts";
+import { isReleaseRecord } from "../store/records/releases.ts";
 import type { Change, Store, StoreEvent } from "../store/store.ts";
 import { Attachments } from "./attachments.ts";
 import { challengesAnswered } from "./challenge-wait.ts";
@@ -345,7 +346,8 @@ export class Dispatcher implements Startable {
       if (isRebalancingProgress(change)) continue;
       this.#updates.markChange(change);
       if (change.kind === "cluster") this.#onCluster(change);
-      if (change.kind === "service") this.images.providers.markDirty();
+      if (change.kind === "service" || (change.kind === "secret" && isReleaseRecord(change.object)))
+        this.images.providers.markDirty();
       if (change.kind === "network") this.#diagnosis.markDirty();
       if (change.kind !== "node") continue;
       const { object } = change;

@@ -24,6 +24,7 @@ import {
   ManagerFrameSchema,
 } from "../../shared/protocol/gen/weft_pb.ts";
 import type { NodeCertificates } from "../../shared/protocol/host-certificates.ts";
+import type { ImageUses } from "../../shared/protocol/image-keys.ts";
 import type { KeptImage } from "../../shared/protocol/image-transfer.ts";
 import { toGrpcError } from "../../shared/protocol/rpc.ts";
 import { encodeCertificates } from "../../shared/protocol/wire/certificates.ts";
@@ -219,8 +220,13 @@ export class NodeSession {
     this.#send({ case: "endRelay", value: { relayId } });
   }
 
-  keepImages(question: number, images: readonly KeptImage[]): void {
-    this.#send({ case: "keepImages", value: { question, images: [...images] } });
+  keepImages(
+    question: number,
+    images: readonly KeptImage[],
+    { ofReleases, needed }: ImageUses,
+  ): void {
+    const uses = { ofReleases: [...ofReleases], needed: [...needed] };
+    this.#send({ case: "keepImages", value: { question, images: [...images], uses } });
   }
 
   askImage(transferId: string, imageId: string, prefersArchive: boolean): void {

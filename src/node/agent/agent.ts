@@ -110,7 +110,7 @@ export interface AgentComponents {
   /** Docker's plugins of this host. */
   readonly plugins: Plugins;
   /** Copies images from other nodes. */
-  readonly images: Pick<NodeImages, "provide" | "has">;
+  readonly images: Pick<NodeImages, "provide" | "has" | "notePull">;
 }
 
 export interface AgentInit {

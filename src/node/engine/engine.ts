@@ -198,6 +198,8 @@ export interface EnsureImageInit {
   readonly acceptLocal?: boolean;
   /** The caller has another source of the image. A pull then fails as it does with a local image. */
   readonly hasSubstitute?: boolean;
+  /** The Engine lacked an image of this name, and has pulled it. */
+  readonly onAdded?: () => void;
   /**
    * The pull failed and the local image is used, which may be older than the registry's. `isUnpublished`: nothing suggests
    * that a registry has the image.

@@ -13,6 +13,10 @@ export interface ImageStore extends ImageSource {
   recognize(imageID: string, localID: string): void;
   /** Removes Weft's mark, and with it an image without a name of the user. Rejects while containers prevent that. */
   release(imageID: string): Promise<void>;
+  /** The names of the images that `weft deploy` has built on this Engine. */
+  builds(): Promise<readonly string[]>;
+  /** Removes a build's name or one with a digest. An image with a tag of the user stays. Rejects while containers prevent it. */
+  remove(name: string): Promise<void>;
   list(): Promise<ImageList>;
   /** Calls `onChange` when images or tags come and go. Ends when the Engine does. */
   watch(onChange: () => void, signal: AbortSignal): Promise<void>;

@@ -4,6 +4,7 @@
  */
 import type { Readable } from "node:stream";
 import type { PinnedImage } from "../cluster/objects.ts";
+import type { ImageUses } from "./image-keys.ts";
 
 /** The ALPN name. */
 export const IMAGE_PROTOCOL = "weft-image";
@@ -43,7 +44,7 @@ export interface ImageReport {
 /** A node's answers to the leader's messages about images. */
 export interface ImageHandler {
   /** Replaces the list of the images that services need. `report` gets those that the node has, at each change. */
-  keep(images: readonly KeptImage[], report: (held: ImageReport) => void): void;
+  keep(images: readonly KeptImage[], report: (held: ImageReport) => void, uses?: ImageUses): void;
   /** Sends an image to the leader, which passes it on. */
   send(transferID: string, imageID: string, prefersArchive: boolean): void;
 }

@@ -119,7 +119,7 @@ export function deployCases(swarmOf: () => Swarm): void {
       assert.equal(await page(), "first");
       // A registry could have an older image of the file's own name.
       const images = "docker stack services notes --format '{{.Image}}'";
-      assert.equal(await succeeds(images), "notes-web:latest\nnotes-web:latest\n");
+      assert.match(await succeeds(images), /^(weft\.invalid\/notes\/(web|worker):\S+\n){2}$/);
     });
 
     it("restarts nothing after a build from the cache, and only the reader of a changed file", async () => {

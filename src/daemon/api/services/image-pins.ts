@@ -11,6 +11,7 @@ import { isEndedByPolicy } from "../../../manager/orchestrator/slots/restart-pol
 import { type Slot, slotsOf } from "../../../manager/orchestrator/slots/slots.ts";
 import { findService } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
+import { isBuildName } from "../../../shared/cluster/build-names.ts";
 import { isSameImage } from "../../../shared/cluster/image-names.ts";
 import {
   isJob,
@@ -31,6 +32,7 @@ import { isFromRegistry } from "../../../shared/protocol/image-identity.ts";
 import { jsonOf } from "../engine/engine-proxy.ts";
 import { type FoundImage, foundIn, type Lookup, lookupWith } from "../engine/image-lookups.ts";
 import { type ApiCall, readRequest } from "../request/call.ts";
+import { type BuildChoice, findBuild, withStoredBuild } from "./stack-builds.ts";
 
 /** The header that carries the image to the leader. */
 const IMAGE_HEADER = "x-weft-image";
@@ -47,7 +49,7 @@ export const imagePin = v.object({
 const foundImage = v.object({ image: imagePin, createdAt: v.string() });
 
 /** The image that a write takes. Undefined leaves it to the spec and to the stored pin. */
-export type ImageChoice = FoundImage | typeof STORED_DIGEST | undefined;
+export type ImageChoice = BuildChoice | typeof STORED_DIGEST | undefined;
 
 /** Adds this manager's image to a client's request. The handler refuses an invalid request. */
 export async function attachImage(call: ApiCall): Promise<void> {
@@ -95,14 +97,16 @@ function choiceAfter(
 
 /** The choice that `docker stack deploy` would get now. It looks each image up, so a spec without a digest shows a failure. */
 export async function choiceOfDeploy(
-  { context, signal }: ApiCall,
+  call: ApiCall,
   stored: ServiceSpec | undefined,
   spec: ServiceSpec,
 ): Promise<ImageChoice> {
+  const { context, signal } = call;
   const [name = "", digest] = spec.taskTemplate.containerSpec.image.split("@");
   // No write follows the CLI's lookup. It must not count for somebody's `docker service scale`.
   context.lookups.take(name);
   if (digest !== undefined) return undefined;
+  if (isBuildName(name)) return await findBuild(call, stored, spec);
   const path = `/images/${encodeURIComponent(imageByName(name))}/json`;
   const here = await context.engine.askIfRunning("GET", path, signal);
   return choiceAfter(lookupWith(here, true), stored, spec);
@@ -170,13 +174,15 @@ function pullsTag(stored: ServiceSpec, spec: ServiceSpec): boolean {
   return stored.taskTemplate.pinnedImage === undefined && haveSameImage(stored, spec);
 }
 
-/** After a failed lookup, the spec keeps what the last successful one has found: the digest and its platforms. */
+/** After a failed lookup, the spec keeps what the last successful one has found: the digest and its platforms. It also keeps the name of an unchanged build. */
 export function withStoredDigest(
   choice: ImageChoice,
   stored: ServiceSpec,
   spec: ServiceSpec,
 ): { readonly spec: ServiceSpec; readonly warnings: readonly string[] } {
-  if (choice !== STORED_DIGEST || !losesDigest(stored, spec)) return { spec, warnings: [] };
+  if (choice !== undefined && choice !== STORED_DIGEST)
+    return { spec: withStoredBuild(choice, stored, spec), warnings: [] };
+  if (choice === undefined || !losesDigest(stored, spec)) return { spec, warnings: [] };
   const { image } = stored.taskTemplate.containerSpec;
   const platforms = stored.taskTemplate.placement?.platforms;
   const taskTemplate = {

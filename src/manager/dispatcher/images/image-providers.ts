@@ -12,6 +12,7 @@ import type { Store } from "../../store/store.ts";
 import type { NodeSession } from "../node-session.ts";
 import { type ArchivePlan, pinnedImages, planArchives, type ReportedImages } from "./copy-plan.ts";
 import { storeImageProblems } from "./image-problems.ts";
+import { imageUses } from "./image-uses.ts";
 
 /** Changes within this time share one list. */
 const LIST_MS = 50;
@@ -44,13 +45,15 @@ export class ImageProviders {
   #images: ReadonlyMap<string, PinnedImage> = new Map();
   /** By the image's ID. */
   #plans: ReadonlyMap<string, ArchivePlan> = new Map();
+  /** The `ImageUses` of the last lists, as JSON. */
+  #uses = "";
   #isStopped = false;
 
   constructor(components: ImageProvidersComponents) {
     this.#components = components;
   }
 
-  /** A service or the set of sessions has changed. */
+  /** A service, a release or the set of sessions has changed. */
   markDirty(): void {
     this.#soon("list", LIST_MS, () => this.#sendLists());
     this.#planSoon();
@@ -116,6 +119,10 @@ export class ImageProviders {
   #sendLists(isCheck = false): void {
     const { store, sessions } = this.#components;
     this.#images = pinnedImages(store.view());
+    const uses = imageUses(store.view());
+    const usesText = JSON.stringify(uses);
+    const isChanged = usesText !== this.#uses;
+    this.#uses = usesText;
     for (const session of sessions.values()) {
       const images = [...this.#images.values()].map((image) => ({
         ...image,
@@ -123,10 +130,10 @@ export class ImageProviders {
       }));
       const list = images.map(({ id, isRequired }) => `${id}=${isRequired}`).join();
       const known = this.#inventories.get(session);
-      if (known?.list === list && !isCheck) continue;
+      if (known?.list === list && !isChanged && !isCheck) continue;
       const question = (known?.question ?? 0) + 1;
       this.#inventories.set(session, { ...(known ?? unanswered(session)), list, question });
-      session.keepImages(question, images);
+      session.keepImages(question, images, uses);
     }
     if (this.#images.size > 0) this.#soon("check", CHECK_MS, () => this.#plan(true));
   }

@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { pipeline } from "node:stream/promises";
 import { isTemporary } from "../../../base/errors.ts";
 import type { ImageCopy, PinnedImage } from "../../../shared/cluster/objects.ts";
+import type { ImageUses } from "../../../shared/protocol/image-keys.ts";
 import {
   type ImageArchive,
   type ImageHandler,
@@ -13,8 +14,12 @@ import {
 } from "../../../shared/protocol/image-transfer.ts";
 import { fetchImage, type ImageFetchInit, type LeaderLink, requestOn } from "./image-fetch.ts";
 import { KeptImages, type KeptImagesComponents } from "./kept-images.ts";
+import { ReleaseImages } from "./release-images.ts";
 
-export type NodeImagesComponents = Omit<KeptImagesComponents, "fetch">;
+export interface NodeImagesComponents extends Omit<KeptImagesComponents, "fetch"> {
+  /** The file with the names of the images that the node has for releases. */
+  readonly path: string;
+}
 
 /** One transfer, which ends when nothing waits for it. */
 interface Fetch {
@@ -26,6 +31,7 @@ interface Fetch {
 export class NodeImages implements ImageHandler, ImageSource {
   readonly #components: NodeImagesComponents;
   readonly #kept: KeptImages;
+  readonly #ofReleases: ReleaseImages;
   /** By the image's ID. */
   readonly #fetches = new Map<string, Fetch>();
   #leader: LeaderLink | undefined;
@@ -33,6 +39,7 @@ export class NodeImages implements ImageHandler, ImageSource {
 
   constructor(components: NodeImagesComponents) {
     this.#components = components;
+    this.#ofReleases = new ReleaseImages(components);
     this.#kept = new KeptImages({
       ...components,
       fetch: (image, signal) => this.#fetch(image, { signal, onProgress: () => {} }),
@@ -48,12 +55,19 @@ export class NodeImages implements ImageHandler, ImageSource {
 
   /** The node has left its cluster. */
   clear(): Promise<void> {
+    this.#ofReleases.follow(undefined);
     return this.#kept.clear();
   }
 
   stop(): void {
     this.setLeader(undefined);
     this.#kept.stop();
+    this.#ofReleases.stop();
+  }
+
+  /** The node has pulled an image that it lacked. */
+  notePull(image: string): void {
+    this.#ofReleases.notePull(image);
   }
 
   /** Whether the user has an image of this name on the node. */
@@ -72,8 +86,9 @@ export class NodeImages implements ImageHandler, ImageSource {
     return localID === own?.id ? name : localID;
   }
 
-  keep(images: readonly KeptImage[], report: (held: ImageReport) => void): void {
+  keep(images: readonly KeptImage[], report: (held: ImageReport) => void, uses?: ImageUses): void {
     this.#kept.keep(images, report);
+    this.#ofReleases.follow(uses);
   }
 
   /** All receivers share one archive. It may be damaged, or the disk full, so a repeated attempt asks the Engine. */

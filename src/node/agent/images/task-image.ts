@@ -1,6 +1,7 @@
 /** Chooses and gets a task's image: the registry's, else the pinned one, else the node's own of that name. */
 import { isTemporary, messageOf, NotFoundError } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
+import { isBuildName } from "../../../shared/cluster/build-names.ts";
 import { architectureOf } from "../../../shared/cluster/nodes/architecture.ts";
 import type { ImageCopy, PinnedImage } from "../../../shared/cluster/objects.ts";
 import { architectureError } from "../../../shared/cluster/stored-texts.ts";
@@ -10,7 +11,7 @@ import type { NodeImages } from "./node-images.ts";
 
 export interface TaskImageComponents {
   readonly engine: Pick<Engine, "ensureImage">;
-  readonly images: Pick<NodeImages, "provide" | "has">;
+  readonly images: Pick<NodeImages, "provide" | "has" | "notePull">;
   readonly log: Logger;
 }
 
@@ -50,8 +51,8 @@ export class TaskImage {
       await this.#ensure(assignment, signal, false);
       return name;
     }
-    // No registry knows an image by its ID.
-    if (this.#pull !== "failed" && name !== pinnedImage.id)
+    // No registry knows an image by its ID, or has a build.
+    if (this.#pull !== "failed" && name !== pinnedImage.id && !isBuildName(name))
       await this.#ensure(assignment, signal, true);
     if (this.#pull === "pulled") return name;
     if (pinnedImage.isSpare && (await images.has(name))) return name;
@@ -92,7 +93,7 @@ export class TaskImage {
     signal: AbortSignal,
     hasSubstitute: boolean,
   ): Promise<void> {
-    const { log, engine } = this.#components;
+    const { log, engine, images } = this.#components;
     const { image } = task.spec.containerSpec;
     let pull: "pulled" | "failed" = "pulled";
     await engine.ensureImage(image, {
@@ -101,6 +102,7 @@ export class TaskImage {
       registryAuth,
       acceptLocal: this.#pull !== undefined,
       hasSubstitute,
+      onAdded: () => images.notePull(image),
       onPullFailed: (reason, isUnpublished) => {
         pull = "failed";
         const fields = { service: task.serviceAnnotations.name, task: task.id, image, reason };

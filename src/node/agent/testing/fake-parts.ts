@@ -41,6 +41,7 @@ export function fakeAgentParts() {
     floating: { setMesh() {}, setLocal() {}, onStatus() {} },
     images: {
       has: async () => false,
+      notePull: () => {},
       provide: () => Promise.reject(new Error("no node has the image")),
     },
   } satisfies Partial<AgentComponents>;

@@ -115,3 +115,18 @@ test("takes a short name of an image for no beginning of an ID", async () => {
   assert.equal(await inspectImage(engine.client, "db"), undefined);
   assert.equal((await inspectImage(engine.client, "db47db47db47"))?.Id, Id);
 });
+
+test("a pulled image is removed by its digest, unless the user has a tag for it", async () => {
+  const name = "lan/app@sha256:manifest";
+  for (const [RepoTags, deletions] of [
+    [[], 1],
+    [[name], 1],
+    [[name, "lan/app:1"], 0],
+  ] as const) {
+    await using engine = await FakeEngineSocket.serve((_, response) =>
+      response.end(JSON.stringify({ ...BUILT, RepoTags })),
+    );
+    await new EngineImages(engine.client).remove(name);
+    assert.equal(engine.asked.filter(({ call }) => call.startsWith("DELETE")).length, deletions);
+  }
+});

@@ -8,6 +8,7 @@ import { createHash } from "node:crypto";
 import { Readable } from "node:stream";
 import { recordOf } from "../../../base/data/decode.ts";
 import { NotFoundError, SystemError } from "../../../base/errors.ts";
+import { isBuildName } from "../../../shared/cluster/build-names.ts";
 import type { PinnedImage } from "../../../shared/cluster/objects.ts";
 import {
   type DockerImage,
@@ -117,6 +118,22 @@ export class EngineImages implements ImageStore {
     // Without `noprune` the Engine would also remove the image's parents, which are the user's build cache.
     const init = { query: { noprune: true }, harmless: [404] };
     await this.#client.call("DELETE", `/images/${keptName(imageID)}`, init);
+  }
+
+  async builds(): Promise<readonly string[]> {
+    const query = { filters: JSON.stringify({ reference: ["weft.invalid/*/*"] }) };
+    const rows = decodeImageRows(await this.#client.call("GET", "/images/json", { query }));
+    return rows.flatMap(({ RepoTags }) => RepoTags.filter(isBuildName));
+  }
+
+  async remove(name: string): Promise<void> {
+    const image = await inspectImage(this.#client, name);
+    if (image === undefined) return;
+    // With a digest, containerd's store also removes the tags of that repository. It lists the digest among the tags.
+    if (!isBuildName(name) && image.RepoTags.some((tag) => !tag.includes("@"))) return;
+    // The classic builder leaves an unnamed parent for each step, which has the files of that version.
+    const init = { query: { noprune: !isBuildName(name) }, harmless: [404] };
+    await this.#client.call("DELETE", `/images/${encodeURIComponent(name)}`, init);
   }
 
   async list(): Promise<ImageList> {

@@ -244,3 +244,23 @@ it("ends a pull when its task is to stop", async () => {
     /not wanted|aborted/,
   );
 });
+
+for (const [what, withLogin, without, pulls, error] of [
+  ["repeats a refused pull without the login", "unauthorized: bad password", "", 2, undefined],
+  ["repeats it after the status 403 too", "failed to authorize: 403 Forbidden", "", 2, undefined],
+  ["reports the refusal of the login", "unauthorized: expired", "name unknown", 2, /expired/],
+  ["reports another failure of the second pull", "denied", "no space left", 2, /no space/],
+  ["does not repeat a pull that fails otherwise", "i/o timeout", "", 1, /timeout/],
+] as const) {
+  it(what, async () => {
+    await using engine = await FakeEngineSocket.serve((request, response) => {
+      const text = request.headers["x-registry-auth"] === undefined ? without : withLogin;
+      pulling(text === "" ? {} : { error: text })(request, response);
+    });
+    let isAdded = false;
+    const init = { registryAuth: "b2xk", onAdded: () => (isAdded = true) };
+    const pull = imagePulls(engine).ensure("nginx", init);
+    await (error === undefined ? pull : assert.rejects(pull, error));
+    assert.deepEqual([pullsOf(engine).length, isAdded], [pulls, error === undefined]);
+  });
+}

@@ -33,6 +33,10 @@ import { jsonLines } from "./json-lines.ts";
 const STALL_MS = 300_000;
 /** The texts of both image stores for a registry's status 401. */
 const UNAUTHORIZED = /\bunauthorized:|401 Unauthorized|no basic auth credentials/;
+/** Those, and the texts for the status 403, with which some registries answer an expired login. */
+const REFUSED = /unauthori[sz]ed|authenticat|authorization failed|credentials|denied|forbidden/i;
+/** A registry may deny that a private image exists. */
+const HIDDEN = /not found|unknown/i;
 
 export class ImagePulls {
   readonly #client: EngineClient;
@@ -53,6 +57,7 @@ export class ImagePulls {
     if (isLocal || init.hasSubstitute === true) {
       const reason = await this.#refresh(reference, init);
       if (reason !== undefined) init.onPullFailed?.(reason, isUnpublished(reference, local));
+      else if (!isLocal) init.onAdded?.();
       return;
     }
     try {
@@ -62,6 +67,7 @@ export class ImagePulls {
       if (cause instanceof UnavailableError) throw cause;
       throw new NotFoundError(failureText(reference, messageOf(cause)), { cause });
     }
+    init.onAdded?.();
   }
 
   /** Pulls an image that has a substitute. Resolves with the reason of a failure. Only an Engine that goes away makes this reject. */
@@ -90,7 +96,24 @@ export class ImagePulls {
     }
   }
 
+  /** Registries refuse an expired login also for a public image. If the image needs a login, the first error says more. */
   async #pull(
+    reference: ImageReference,
+    init: EnsureImageInit,
+    onLine?: (line: PullProgress) => void,
+  ): Promise<void> {
+    try {
+      await this.#pullOnce(reference, init, onLine);
+    } catch (error) {
+      if (init.registryAuth === undefined || !REFUSED.test(messageOf(error))) throw error;
+      const anonymous = { ...init, registryAuth: undefined };
+      await this.#pullOnce(reference, anonymous, onLine).catch((second: unknown) => {
+        throw [REFUSED, HIDDEN].some((text) => text.test(messageOf(second))) ? error : second;
+      });
+    }
+  }
+
+  async #pullOnce(
     reference: ImageReference,
     init: EnsureImageInit,
     onLine?: (line: PullProgress) => void,

@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { Readable } from "node:stream";
 import { text } from "node:stream/consumers";
 import { SystemError } from "../../../base/errors.ts";
+import { isBuildName } from "../../../shared/cluster/build-names.ts";
 import type { PinnedImage } from "../../../shared/cluster/objects.ts";
 import type { ImageArchive } from "../../../shared/protocol/image-transfer.ts";
 import type { ImageList, ImageStore } from "../image-store.ts";
@@ -10,7 +11,7 @@ import type { ImageList, ImageStore } from "../image-store.ts";
 export class FakeImages implements ImageStore {
   readonly all = new Set<string>();
   readonly marked = new Set<string>();
-  /** The user's tags. */
+  /** The names of the user, and those of builds and pulls. */
   readonly tags = new Map<string, PinnedImage>();
   readonly #watchers = new Set<() => void>();
   /** The archives that were begun. */
@@ -44,6 +45,16 @@ export class FakeImages implements ImageStore {
   async release(imageID: string): Promise<void> {
     this.marked.delete(imageID);
     if (!this.#isNamed(imageID)) this.all.delete(imageID);
+  }
+
+  async builds(): Promise<readonly string[]> {
+    return [...this.tags.keys()].filter(isBuildName);
+  }
+
+  async remove(name: string): Promise<void> {
+    const { id = "" } = this.tags.get(name) ?? {};
+    this.tags.delete(name);
+    if (!this.#isNamed(id) && !this.marked.has(id)) this.all.delete(id);
   }
 
   async list(): Promise<ImageList> {
