@@ -46,6 +46,8 @@ export const FLAGS = {
   first: "f",
   paths: "p",
   sticky: "s",
+  /** The route's `tls` is not `off`. */
+  tls: "t",
   waiting: "w",
 } as const;
 

@@ -178,7 +178,7 @@ export function optionCases(root?: string): void {
     const task = await host.task("task");
     const routes = [
       route("a", [task]),
-      route("a", [task], { name: "admin", path: "/admin", options: { auth: "users" } }),
+      route("a", [task], { name: "admin", path: "/admin", tls: "off", options: { auth: "users" } }),
     ];
     const url = "http://a.test/admin";
     assert.equal((await host.attempt(routes)).length, 1);
@@ -220,10 +220,19 @@ export function optionCases(root?: string): void {
     assert.deepEqual([await ask(url, login("m")), await ask("http://a.test/")], ["503", "task"]);
   });
 
+  it("asks for no password over plain HTTP while a name lacks its certificate", async () => {
+    const task = await host.task("task");
+    const routes = [route("a", [task], { options: { auth: "users" } }), route("b", [task])];
+    await host.apply(routes, { userLists: usersOf("s") });
+    assert.equal((await headersOf("http://a.test/"))["www-authenticate"], undefined);
+    assert.deepEqual([await ask("http://a.test/", login("s")), task.requests], ["503", []]);
+    assert.equal(await ask("http://b.test/"), "task");
+  });
+
   it("ends a check without a verdict if another limit replaces the password", async () => {
     const task = await host.task("task");
     const [locked, userLists] = [{ options: { auth: "users" } }, usersOf("s")];
-    const a = (more: Partial<ProxyRoute> = {}) => route("a", [task], more);
+    const a = (more: Partial<ProxyRoute> = {}) => route("a", [task], { tls: "off", ...more });
     for (const [routes, expected] of [
       [[a()], "task"],
       [[a({ allow: ["192.0.2.0/24"] })], "503"],
@@ -248,7 +257,7 @@ export function optionCases(root?: string): void {
     const task = await host.task("task");
     const userLists = usersOf("s");
     const change = (options: RouteOptions) =>
-      host.apply([route("a", [task], { options }), route("b", [task])], { userLists });
+      host.apply([route("a", [task], { tls: "off", options }), route("b", [task])], { userLists });
     await change({});
     const [pids, socket, load] = [
       host.pids,

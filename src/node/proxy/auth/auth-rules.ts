@@ -3,7 +3,7 @@
  * a thread for each bcrypt. So it asks the daemon, and remembers the accepted credentials. It never has a hash.
  */
 
-import { LIMITING_FLAGS, mapFile } from "../haproxy-tables.ts";
+import { has, LIMITING_FLAGS, mapFile } from "../haproxy-tables.ts";
 import { luaScript } from "../lua/scripts.ts";
 
 /** The daemon's socket for the checks, in HAProxy's root directory. */
@@ -26,6 +26,8 @@ export function authRules(directory: string): string {
   const answer = "http-request return content-type text/plain status";
   const locked = "{ var(txn.list) -m found }";
   return `  http-request set-var(txn.list) var(txn.id),map(${mapFile(directory, "locks")})
+  # A name with a certificate has been redirected. Without one, a browser would send the password in plain text.
+  ${answer} 503 string "This page needs HTTPS, and its name has no certificate yet.\\n" if ${locked} ${has("tls")} { var(txn.scheme) -m str http }
   # Of two headers, the task might take its user from the unchecked one.
   http-request set-var(txn.key) req.fhdr(authorization),concat(/,txn.list),sha2 if ${locked} { req.fhdr_cnt(authorization) eq 1 }
   http-request set-var(txn.verdict) str(right) if { var(txn.key),in_table(accepted) }

@@ -4,7 +4,7 @@ import { onceForEach } from "../../../base/data/memo.ts";
 import { InvalidParameterError } from "../../../base/errors.ts";
 import { nearestName } from "../../../base/text/typos.ts";
 import type { Labels, ServiceSpec } from "../objects.ts";
-import { routeProblemsOf } from "../routes/http-labels.ts";
+import { openRouteProblemsOf, routeProblemsOf } from "../routes/http-labels.ts";
 import { plainOf } from "./label.ts";
 import { CONTAINER_RULES, type Container, type Rules, SERVICE_RULES } from "./label-rules.ts";
 import { CONTAINER_PREFIX, LABELS, labelAt, labelsOn, PREFIX } from "./label-table.ts";
@@ -20,6 +20,7 @@ export function ownLabelProblems(spec: ServiceSpec): readonly string[] {
   return [
     ...Object.keys(spec.labels).flatMap((key) => serviceProblem(spec, key) ?? []),
     ...routeProblemsOf(spec),
+    ...openRouteProblemsOf(spec),
   ];
 }
 

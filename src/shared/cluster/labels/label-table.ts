@@ -263,9 +263,9 @@ export const LABELS = {
     parse: parseAuth,
     default: undefined,
     restricts: true,
-    syntax: "SECRET",
+    syntax: "SECRET|off",
     example: "users",
-    help: "clients need a name and a password from this secret, which htpasswd has written; further routes do not inherit it",
+    help: "clients need a name and a password from this secret, which htpasswd has written; each further route to the tasks then needs its own value",
   }),
   httpRequestHeader: label({
     name: "weft.http.request-header",

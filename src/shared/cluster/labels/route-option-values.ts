@@ -43,7 +43,12 @@ export function parseRedirect(text: string): string {
   return `${scheme.toLowerCase()}//${authority}${parsePath(path)}`;
 }
 
-export function parseAuth(text: string): string {
+/** Makes a route public, although its service has a password. */
+export const NO_AUTH = "off";
+
+/** The name of a secret. Undefined for a public route. */
+export function parseAuth(text: string): string | undefined {
+  if (text === NO_AUTH) return undefined;
   if (SECRET_NAME.test(text)) return text;
   // The value is not repeated, because it may be a password's hash.
   const problem = text === "" ? "the value is empty" : "the value is not the name of a secret";

@@ -178,6 +178,23 @@ test("a further route inherits names, port and TLS, but no option", () => {
   ]);
 });
 
+test("a further route opens a protected service only if it says so", () => {
+  const problems = (labels: Record<string, string>) =>
+    String(serviceLabelProblems(withLabels(labels)));
+  const api = { auth: "users", "api.path": "/api" };
+  assert.match(problems(api), /set weft\.http\.api\.auth=users, or .* weft\.http\.api\.auth=off$/);
+  const named = { host: "", "a.host": "a.test", "a.auth": "users", "b.host": "b.test" };
+  assert.match(problems(named), /^label weft\.http\.b\.auth is missing/);
+  for (const labels of [
+    { ...api, "api.auth": "off" },
+    { ...api, "api.auth": "robots" },
+    { auth: "users", "www.host": "www.test", "www.redirect": "shop.test" },
+    { "admin.host": "admin.test", "admin.auth": "users", "api.path": "/api" },
+  ])
+    assert.equal(problems(labels), "");
+  assert.equal(httpRoutesOf(withLabels({ ...api, "api.auth": "off" }))[1]?.options, undefined);
+});
+
 test("options are read as users write them", () => {
   const options = (key: string, text: string) => httpRouteOf(withLabels({ [key]: text }))?.options;
   for (const text of ["365d,preload", "max-age=31536000; Preload", "true preload"])

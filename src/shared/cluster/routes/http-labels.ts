@@ -15,6 +15,7 @@ import {
   HEADER_BYTES_MAX,
   type Header,
   headerNameProblem,
+  NO_AUTH,
 } from "../labels/route-option-values.ts";
 import { isOnHostNetwork } from "../networks/predefined-networks.ts";
 import type { Labels, PortConfig, ServiceSpec } from "../objects.ts";
@@ -76,6 +77,28 @@ export function httpRoutesOf(spec: ServiceSpec): readonly HttpRoute[] {
 /** Why labels with valid values give no routes, each with its fix. */
 export function routeProblemsOf(spec: ServiceSpec): readonly string[] {
   return readRoutes(spec).problems;
+}
+
+/**
+ * The further routes that would open a protected service by omission. They stay routes, because earlier versions have
+ * stored such services. A service is protected if its main route has a password, or else a route for all paths.
+ */
+export function openRouteProblemsOf(spec: ServiceSpec): readonly string[] {
+  const routes = httpRoutesOf(spec).filter(
+    ({ isDefault, options }) => !isDefault && options?.redirect === undefined,
+  );
+  const guard =
+    routes.find(({ name }) => name === undefined) ??
+    routes.find(({ path, options }) => path === undefined && options?.auth !== undefined);
+  const secret = guard?.options?.auth;
+  if (secret === undefined) return [];
+  return routes
+    .map((route) => keyIn(route, LABELS.httpAuth))
+    .filter((key) => LABELS.httpAuth.readingOf(spec.labels, key)?.isSet !== true)
+    .map(
+      (key) =>
+        `label ${key} is missing, so that route reaches a protected service without a password: set ${key}=${secret}, or make the route public with ${key}=${NO_AUTH}`,
+    );
 }
 
 interface ReadRoutes {
