@@ -149,7 +149,7 @@ describe("weft setup with a newer package", { skip: skip ?? false }, () => {
   it("upgrades under requests, although it is interrupted in the middle of dpkg", async () => {
     const stdin = readFileSync(await imageArchive("nginx"));
     for (const host of [n1, n2, n3]) await host.sh("docker load", { stdin });
-    // A new cluster gets the other policy. An upgrade must keep this choice.
+    // The default is the other policy. An upgrade must keep this choice.
     await n1.sh("weft volume policy leave");
     await n1.sh("docker service create -q --name web --mode global -p 8080:80 nginx");
     const urls = lab.hosts.map(({ ip }) => `http://${ip}:8080/`);

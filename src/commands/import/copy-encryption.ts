@@ -1,8 +1,11 @@
 /** Decides whether `weft import copy` switches the cluster's encryption on, and does that before anything is copied. */
 import { ConflictError, InvalidParameterError } from "../../base/errors.ts";
 import { hostOf } from "../../base/net/host-port.ts";
-import { canonicalAddress, isPrivateAddress } from "../../base/net/ip-address.ts";
-import { ENCRYPTED_OPTION, isEncrypted } from "../../manager/store/queries/encryption.ts";
+import {
+  ENCRYPTED_OPTION,
+  isEncrypted,
+  needsEncryption,
+} from "../../manager/store/queries/encryption.ts";
 import type { EngineClient } from "../../node/engine/docker/engine-client.ts";
 import type { Labels } from "../../shared/cluster/objects.ts";
 import { decoder, list, object, text } from "../../shared/docker/fields.ts";
@@ -30,7 +33,7 @@ const IN_CLEAR_TEXT = "Requests to published ports cross between the hosts unenc
 const OPT_OUT =
   "docker network rm ingress && docker network create -d overlay --ingress --opt encrypted=false ingress";
 
-/** As in `weft setup`, public addresses change only a new cluster. Pure. */
+/** As in `swarm init`, public addresses change only a new cluster. Pure. */
 export function encryptionStep(init: EncryptionCase): EncryptionStep {
   const { swarm, existing, encrypted, addresses, isNewCluster } = init;
   const ingress = [...existing.network.values()].find(({ Ingress }) => Ingress);
@@ -43,8 +46,7 @@ export function encryptionStep(init: EncryptionCase): EncryptionStep {
   const old = swarm.nodes
     .filter((node) => !isDown(node))
     .flatMap(({ Status, ManagerStatus }) => [Status.Addr, hostOf(ManagerStatus.Addr)]);
-  const known = [...addresses, ...old].flatMap((address) => canonicalAddress(address) ?? []);
-  if (!wasEncrypted && known.every(isPrivateAddress))
+  if (!wasEncrypted && !needsEncryption([...addresses, ...old]))
     return {
       action: "none",
       line: "Encryption: as in the Swarm, because all addresses are private.",

@@ -1,5 +1,5 @@
 /** Decides whether `weft setup` switches the cluster's encryption on or off. Pure. */
-import { isPrivateAddress } from "../../base/net/ip-address.ts";
+import { needsEncryption } from "../../manager/store/queries/encryption.ts";
 import { compareVersions, releaseOf } from "./packages.ts";
 import type { Survey } from "./survey.ts";
 
@@ -29,17 +29,21 @@ const FIRST_WITH_SETTING = "0.6.0";
 const UNENCRYPTED =
   "Requests to published ports and host names, and the packets of overlay networks, cross between the public addresses unencrypted";
 
-/** An existing cluster changes only if the user asks for it. */
+/**
+ * `swarm init` applies its rule to the first host. The plan knows all hosts, and applies the same rule to them before they
+ * join. An existing cluster changes only if the user asks for it.
+ */
 export function planEncryption(init: EncryptionCase): EncryptionPlan {
   const { asked, manager, version, isNewCluster, addresses, hosts } = init;
-  const isNewAndPublic = isNewCluster && !addresses.every(isPrivateAddress);
+  const isNewAndPublic = isNewCluster && needsEncryption(addresses);
   const hasSetting = compareVersions(releaseOf(version), FIRST_WITH_SETTING) >= 0;
   const unable = hosts.filter(({ wireGuardPackage }) => wireGuardPackage !== "").map(lackOf);
   if (asked === "on" && !hasSetting)
     return { refusals: [`--encryption on needs a package of ${FIRST_WITH_SETTING} or later`] };
+  const mayBeOn = manager.isEncryptionOn || (hasSetting && isNewAndPublic);
   if (asked === "off" || !hasSetting)
     return {
-      ...(manager.isEncryptionOn ? { choice: "off" } : {}),
+      ...(mayBeOn ? { choice: "off" } : {}),
       remarks: isNewAndPublic ? [UNENCRYPTED] : [],
     };
   // A host without WireGuard could not forward the clients of published ports.
@@ -48,7 +52,7 @@ export function planEncryption(init: EncryptionCase): EncryptionPlan {
   if (!isNewAndPublic) return {};
   if (unable.length === 0) return { choice: "on" };
   const later = "When all hosts have WireGuard, run 'weft encryption on' before you deploy";
-  return { remarks: [...unable, UNENCRYPTED, later] };
+  return { choice: "off", remarks: [...unable, UNENCRYPTED, later] };
 }
 
 function lackOf({ destination, wireGuardPackage }: Survey): string {

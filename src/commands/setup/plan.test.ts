@@ -117,10 +117,6 @@ test("an unnamed worker is not promoted, so the third host is a worker too", () 
   assert.doesNotMatch(planned("Mw.", { n2: "unnamed" }), /manager|refused/);
 });
 
-test("a single node with services keeps its volume policy", () => {
-  assert.equal(planned("M", { n1: { isClusterUnused: false } }), "");
-});
-
 test("each host gets the package of its format and processor", () => {
   const rpm = { format: "rpm", processor: "aarch64" };
   const packages = [debOf("0.5.0~3.a"), { ...debOf("0.5.0~2.a"), ...rpm }, debOf("0.5.0~1.a")];
@@ -169,10 +165,17 @@ const WITHOUT_WIREGUARD = { wireGuardPackage: "linux-image-amd64" };
 test("a new cluster with a public address is encrypted before any other host joins", () => {
   assert.match(
     planned("..", PUBLIC, WITH_SETTING),
-    /create the cluster.*\nn1 encrypt the traffic.*\nn1 set the volume policy.*\nn2 join/,
+    /create the cluster.*\nn1 encrypt the traffic.*\nn2 join/,
   );
   assert.match(planned("..", { n2: PUBLIC.n2 }, WITH_SETTING), /n1 encrypt/);
   assert.doesNotMatch(planned("..", {}, WITH_SETTING), /encrypt/);
+});
+
+test("a single node's cluster counts as new only if it has no service, and grows", () => {
+  const plan = (hosts: string, n1 = {}) =>
+    planned(new FakeServers(hosts, "0.6.0"), { n1, n2: PUBLIC.n2 }, WITH_SETTING);
+  assert.match(plan("M."), /n1 encrypt/);
+  assert.doesNotMatch(plan("M.", { hasServices: true }) + plan("M"), /encrypt/);
 });
 
 test("an existing cluster keeps its encryption, unless the option chooses", () => {
@@ -182,7 +185,7 @@ test("an existing cluster keeps its encryption, unless the option chooses", () =
   assert.match(plan({ encryption: "on" }), /^n1 encrypt the traffic/m);
   servers.isEncryptionOn = true;
   assert.doesNotMatch(plan() + plan({ encryption: "on" }), /encrypt/);
-  assert.match(plan({ encryption: "off" }), /^n1 stop encrypting/m);
+  assert.match(plan({ encryption: "off" }), /^n1 turn the encryption off/m);
 });
 
 test("the plan says when public addresses get no encryption, and why", () => {
@@ -192,6 +195,9 @@ test("the plan says when public addresses get no encryption, and why", () => {
     assert.match(plan, /published ports and host names.* unencrypted/);
     assert.doesNotMatch(plan, /n1 encrypt|refused/);
   }
+  // The first host's `swarm init` may have turned it on.
+  for (const plan of [chosen, planned("..", lacking, WITH_SETTING)])
+    assert.match(plan, /create the cluster.*\nn1 turn the encryption off.*\nn2 join/);
   assert.match(planned("..", lacking, WITH_SETTING), /n2: .*WireGuard.* linux-image-amd64/);
 });
 

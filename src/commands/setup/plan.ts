@@ -16,7 +16,7 @@ export type Step = { readonly host: Survey } & (
   | { readonly kind: "init"; readonly address: string }
   | { readonly kind: "join"; readonly address: string; readonly role: Role }
   | { readonly kind: "encryption"; readonly choice: EncryptionChoice }
-  | { readonly kind: "socket" | "unlock" | "wait" | "backup" | "policy" | "promote" }
+  | { readonly kind: "socket" | "unlock" | "wait" | "backup" | "promote" }
 );
 
 export interface Plan {
@@ -40,7 +40,6 @@ export interface Wishes {
 type Target = Survey & { readonly target: Package };
 
 const MANAGERS = 3;
-const FIRST_WITH_VOLUME_POLICY = "0.5.0";
 
 export function planSetup(
   surveys: readonly Survey[],
@@ -66,7 +65,7 @@ export function planSetup(
     asked: wishes.encryption,
     manager,
     version: manager.target.version,
-    isNewCluster: isNewCluster(manager),
+    isNewCluster: founding.length > 0 || (joins.length > 0 && isUnused(manager)),
     addresses: addressesOf({ manager, steps: [...founding, ...joins] }),
     hosts,
   });
@@ -76,8 +75,6 @@ export function planSetup(
     ...upgrade(members, manager),
     ...founding,
     ...(choice === undefined ? [] : [{ kind: "encryption", host: manager, choice } as const]),
-    // With its policy the cluster is not new any more, so an interrupted run must have encrypted it before.
-    ...volumePolicy(manager),
     ...joins,
   ];
   const refusals = [
@@ -104,13 +101,9 @@ export function addressesOf({ manager, steps }: Omit<Plan, "remarks">): readonly
   return [...new Set(all)];
 }
 
-function isNewCluster(manager: Survey): boolean {
-  return !isMember(manager) || (manager.nodes.length === 1 && manager.isClusterUnused);
-}
-
-function volumePolicy(manager: Target): readonly Step[] {
-  const isKnown = compareVersions(releaseOf(manager.target.version), FIRST_WITH_VOLUME_POLICY) >= 0;
-  return isKnown && isNewCluster(manager) ? [{ kind: "policy", host: manager }] : [];
+/** As after a run that was interrupted before the first join. */
+function isUnused({ nodes, hasServices }: Survey): boolean {
+  return nodes.length === 1 && !hasServices;
 }
 
 /** The socket is switched before the host joins. A member keeps its operator's choice. */

@@ -38,7 +38,6 @@ export interface RemoteHost {
   init(address: string): Promise<unknown>;
   /** Resolves with the lines that name the networks which stay unencrypted, and the steps for them. */
   switchEncryption(choice: EncryptionChoice): Promise<readonly string[]>;
-  keepVolumes(): Promise<unknown>;
   joinToken(role: Role): Promise<string>;
   join(address: string, manager: string, token: string): Promise<unknown>;
   promote(nodeID: string): Promise<unknown>;
@@ -99,7 +98,6 @@ export function remoteHost(ssh: Ssh): RemoteHost {
     switchSocket: () => ssh.script("weft docker-socket cluster"),
     init: (address) => ssh.script(`${DOCKER} swarm init --advertise-addr ${quoted(address)}`),
     switchEncryption: (choice) => switchEncryption(ssh, choice),
-    keepVolumes: () => ssh.script("weft volume policy stay"),
     joinToken: (role) => ssh.script(`${DOCKER} swarm join-token -q ${role}`),
     join: (address, manager, token) => join(ssh, address, manager, token),
     promote: (nodeID) => ssh.script(`${DOCKER} node promote -- ${quoted(nodeID)}`),

@@ -41,11 +41,7 @@ for (const [before, after, version = "0.5.0", lock] of COURSES) {
       if (isInterrupted) await servers.setUp();
 
       const story = `moment ${moment}\n${servers.output}`;
-      assert.deepEqual(
-        [servers.roles, servers.harm, servers.hasPolicy],
-        [after, [], !before.includes("M")],
-        story,
-      );
+      assert.deepEqual([servers.roles, servers.harm], [after, []], story);
       for (const [at, server] of servers.all.entries()) {
         const found = [
           server.installation,

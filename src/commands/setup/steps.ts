@@ -49,9 +49,7 @@ export function describeStep(step: Step): string {
     case "encryption":
       return step.choice === "on"
         ? "encrypt the traffic between the hosts: published ports, host names and new overlay networks"
-        : "stop encrypting new networks";
-    case "policy":
-      return "set the volume policy 'stay'";
+        : "turn the encryption off for new networks";
     case "join":
       return `join as a ${step.role} at ${step.address}`;
     case "promote":
@@ -83,8 +81,6 @@ export async function takeStep(step: Step, context: StepContext): Promise<unknow
       await healthy(context);
       for (const line of await host.switchEncryption(step.choice)) context.report(line);
       return undefined;
-    case "policy":
-      return await host.keepVolumes();
     case "join": {
       // The join of an interrupted run may still be in progress.
       const own = await until(host, context.waiter, ({ state }) =>

@@ -26,8 +26,8 @@ export interface Survey extends Membership {
   readonly isSocketSwitched: boolean;
   /** The login's user, if only sudo lets that user reach the API. Otherwise empty. */
   readonly userOutsideGroup: string;
-  /** On a manager: the cluster has neither a service nor a volume policy. */
-  readonly isClusterUnused: boolean;
+  /** On a manager: the cluster has a service, or does not answer. */
+  readonly hasServices: boolean;
   /** On a manager: the cluster has the setting of `weft encryption on`. */
   readonly isEncryptionOn: boolean;
 }
@@ -110,7 +110,7 @@ echo @engine
 # A request would start a stopped Engine.
 if [ -e /run/docker.pid ]; then timeout 60 docker -H unix://$engine info --format '{{.Swarm.LocalNodeState}}'
 elif [ -e /var/lib/docker/swarm/docker-state.json ]; then echo active; fi
-echo @policy; services=$(timeout 60 ${DOCKER} service ls -q) && [ -z "$services" ] && timeout 60 weft volume policy --format json
+echo @unused; services=$(timeout 60 ${DOCKER} service ls -q) && [ -z "$services" ] && echo yes
 echo @encryption; timeout 60 weft encryption --format json
 ${MEMBERSHIP_SCRIPT}`;
 
@@ -174,7 +174,7 @@ export function parseSurvey(destination: string, output: string): Survey {
     isDaemonStale: fact("stale") !== "",
     isSocketSwitched: fact("socket") !== "",
     userOutsideGroup: fact("outside-group"),
-    isClusterUnused: /"IsChosen": *false/.test(fact("policy")),
+    hasServices: fact("unused") === "",
     isEncryptionOn: /"IsOn": *true/.test(fact("encryption")),
   };
 }

@@ -13,6 +13,11 @@ import {
 import type { DriverStore } from "../../manager/store/driver-store.ts";
 import { initialObjects, uniqueLocalSubnet } from "../../manager/store/initial-objects.ts";
 import { type OpenStoreInit, openStore, storeDirectory } from "../../manager/store/open-store.ts";
+import {
+  needsEncryption,
+  switchEncryption,
+  tunnelAddressOf,
+} from "../../manager/store/queries/encryption.ts";
 import { certificatesDirectory } from "../../shared/certificates/join.ts";
 import type { NodeCertificates } from "../../shared/certificates/node-certificates.ts";
 import type { InitRequest } from "../api/request/backend.ts";
@@ -25,6 +30,8 @@ export interface NewClusterRequest extends InitRequest {
   readonly hostRoutes: readonly string[];
   /** Whether the host has an address of IPv6 that others can reach. */
   readonly hasIPv6: boolean;
+  /** Whether the host's kernel has WireGuard. */
+  readonly canEncrypt: boolean;
 }
 
 /**
@@ -55,15 +62,18 @@ export async function createCluster(
       ...(request.hasIPv6 ? { ingressSubnet6: uniqueLocalSubnet(request.hostRoutes) } : {}),
     });
     const addr = parseHostPort(request.advertiseAddr, DEFAULT_MANAGER_PORT).host;
+    const status = { state: "unknown", addr, ...present({ dataPathAddr }) } as const;
     await store.update((tx) => {
       tx.put("cluster", objects.cluster);
       tx.put("network", objects.network);
       tx.put("node", {
         id: nodeID,
         spec: { labels: {}, role: "manager", availability: request.availability },
-        status: { state: "unknown", addr, ...present({ dataPathAddr }) },
+        status,
         managerStatus: { leader: true, reachability: "reachable", addr: request.advertiseAddr },
       });
+      if (request.canEncrypt && needsEncryption([tunnelAddressOf({ status })]))
+        switchEncryption(tx, true);
     });
     const validityMs = nodeValidityMs(theCluster(store.view()));
     const directory = certificatesDirectory(dataDir);

@@ -162,6 +162,7 @@ async function storedManager(t: TestContext, { isLocked = false } = {}) {
     dataDir,
     hostRoutes: [],
     hasIPv6: false,
+    canEncrypt: false,
   });
   const unlockKey = newUnlockKey();
   if (isLocked) {

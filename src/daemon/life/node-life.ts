@@ -8,6 +8,7 @@ import { isOfIPv6 } from "../../base/net/ip-address.ts";
 import { SwarmLockedError } from "../../manager/store/store-keys.ts";
 import { readHostRoutes } from "../../node/agent/host/host-routes.ts";
 import { hostAddresses } from "../../node/agent/node-describer.ts";
+import { canEncrypt } from "../../node/agent/node-encryption.ts";
 import { ownInterfaces } from "../../node/keeper/own-interfaces.ts";
 import { joinCluster, keepJoinKey } from "../../shared/certificates/join.ts";
 import type { InitRequest, JoinRequest, ReconnectRequest } from "../api/request/backend.ts";
@@ -146,6 +147,7 @@ export class NodeLife implements Startable {
         advertiseAddr: state.advertiseAddr,
         hostRoutes: readHostRoutes(),
         hasIPv6: hostAddresses(ownInterfaces()).some(isOfIPv6),
+        canEncrypt: await canEncrypt(this.#components.datapath.encryption),
       });
       const { nodeID } = certificates.identity;
       await this.#orNoMember(() =>

@@ -127,7 +127,7 @@ async function dataDirWithCluster(t: TestContext) {
 }
 
 function requestFor(dataDir: string): NewClusterRequest {
-  return { ...REQUEST, dataDir, hostRoutes: [], hasIPv6: false };
+  return { ...REQUEST, dataDir, hostRoutes: [], hasIPv6: false, canEncrypt: false };
 }
 
 function temporaryDirectory(t: TestContext): string {

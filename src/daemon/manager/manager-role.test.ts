@@ -171,6 +171,7 @@ function requestFor(dataDir: string): NewClusterRequest {
     dataDir,
     hostRoutes: [],
     hasIPv6: false,
+    canEncrypt: false,
   };
 }
 

@@ -97,6 +97,7 @@ async function manager(t: TestContext) {
     dataDir,
     hostRoutes: [],
     hasIPv6: false,
+    canEncrypt: false,
   });
   await store.update((tx) => tx.put("service", makeService({ name: "web" })));
   await store.close();

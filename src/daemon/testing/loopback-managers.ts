@@ -53,6 +53,7 @@ export class LoopbackManagers implements AsyncDisposable {
       dataDir,
       hostRoutes: [],
       hasIPv6: false,
+      canEncrypt: false,
     });
     return await this.#start({ certificates, dataDir, addr }, { store });
   }

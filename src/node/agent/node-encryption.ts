@@ -45,6 +45,17 @@ const FAILURES_TOLERATED = 5;
 const NO_TUNNELS = "this host cannot encrypt";
 const NO_KEYS: NodeEncryption = { keys: [], sendsWith: 0 };
 
+/** Only a kernel without WireGuard cannot. After any other failure the node tries again, and sends nothing unencrypted. */
+export async function canEncrypt(tunnels: TunnelEncryption | undefined): Promise<boolean> {
+  const isLasting = (error: unknown) => error instanceof MissingWireGuardError;
+  return (
+    (await tunnels?.left().then(
+      () => true,
+      (error) => !isLasting(error),
+    )) ?? false
+  );
+}
+
 export class NodeEncryptor {
   readonly #components: NodeEncryptorComponents;
   readonly #loop: Reconciler;

@@ -64,6 +64,7 @@ async function newCluster(dataDir: string): Promise<void> {
     dataDir,
     hostRoutes: [],
     hasIPv6: false,
+    canEncrypt: false,
   });
   await store.close();
 }

@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import type { Finding } from "../../../src/commands/doctor/finding.ts";
+import type { EncryptionAnswer } from "../../../src/daemon/api/weft/mesh/encryption.ts";
 import type { GossipAnswer, GossipMemberAnswer } from "../../../src/daemon/api/weft/mesh/gossip.ts";
 import { REPOSITORY } from "../../../src/lab/directories.ts";
 import type { Host } from "../../../src/lab/host.ts";
@@ -59,10 +60,29 @@ describe("a member", { skip: (await labUnavailable()) ?? false }, () => {
     assert.equal(code, 1);
   });
 
+  /** A cluster at a public address is encrypted. Without WireGuard, the CLI prints what stays readable. */
+  async function checkPublicInit(): Promise<void> {
+    const address = "203.0.113.1";
+    await manager.execOk(["ip", "address", "add", `${address}/32`, "dev", "eth0"]);
+    const output = await swarm.docker("swarm", "init", "--advertise-addr", address);
+    const { stdout } = await weft(manager, "encryption", "--format", "json");
+    const { Problem, Setting } = JSON.parse(stdout) as EncryptionAnswer;
+    assert.deepEqual(Setting?.Encrypted, Problem === "" ? ["ingress"] : []);
+    assert.equal(
+      /no WireGuard.* published ports .* UNENCRYPTED/.test(output),
+      Problem !== "",
+      output,
+    );
+    assert.match(output, /docker swarm join --token \S+ 203\.0\.113\.1:2377/);
+    await swarm.docker("swarm", "leave", "--force");
+    await manager.execOk(["ip", "address", "del", `${address}/32`, "dev", "eth0"]);
+  }
+
   it("the cluster avoids the first host's bridges, and refuses a host whose bridge overlaps", async () => {
     const bridge = (host: Host, subnet: string) =>
       host.engineOk(["network", "create", "--subnet", subnet, "mine"]);
     await Promise.all(swarm.hosts.map((host) => host.startDaemon()));
+    await checkPublicInit();
     await bridge(manager, "10.255.0.0/16");
     await bridge(worker, "10.254.7.0/24");
     await swarm.docker("swarm", "init", "--advertise-addr", manager.ip);

@@ -45,7 +45,6 @@ export class FakeServers {
   readonly changes: string[] = [];
   readonly harm: string[] = [];
   output = "";
-  hasPolicy = false;
   isEncryptionOn = false;
   hasAutolock = false;
   /** The connection ends when this reaches 0. Each change counts before and after its effect. */
@@ -111,7 +110,7 @@ export class FakeServers {
       isDaemonStale: daemon !== "" && daemon !== version,
       isSocketSwitched,
       userOutsideGroup: "",
-      isClusterUnused: isManager && !this.hasPolicy,
+      hasServices: false,
       isEncryptionOn: isManager && this.isEncryptionOn,
       state,
       error: "",
@@ -178,7 +177,6 @@ export class FakeServers {
         await change(asManager("encryption"), () => (this.isEncryptionOn = choice === "on"));
         return [];
       },
-      keepVolumes: () => change(asManager("policy"), () => (this.hasPolicy = true)),
       joinToken: async (role) => asManager(`SWMTKN-${role}`),
       join: (_address, _manager, token) =>
         change("join", () => enter(token === "SWMTKN-manager" ? "manager" : "worker")),

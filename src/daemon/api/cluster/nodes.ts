@@ -29,6 +29,7 @@ import { requireManager } from "../request/manager.ts";
 import { checkSequence } from "../request/sequence.ts";
 import { asKnown } from "../server/outdated.ts";
 import { encodeNode } from "../wire/node.ts";
+import { withoutInitWarning } from "./init-answer.ts";
 import { checkDemotion } from "./manager-quorum.ts";
 
 const FILTERS = ["id", "label", "name", "node.label", "role", "membership"];
@@ -45,7 +46,7 @@ export function listNodes(call: ApiCall): Answer {
 
 export function inspectNode(call: ApiCall): Answer {
   const snapshot = requireManager(call.context).store.view();
-  const node = findNode(snapshot, param(call, "id"));
+  const node = findNode(snapshot, withoutInitWarning(param(call, "id")));
   const body = encodeNode(asKnown(node, call.context.backend.status()));
   const Message = [body.Status.Message, drainWarningOf(snapshot, node)].filter(Boolean).join("; ");
   return { status: 200, body: { ...body, Status: { ...body.Status, ...present({ Message }) } } };

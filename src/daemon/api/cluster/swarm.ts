@@ -28,6 +28,7 @@ import { requireLeader, requireManager } from "../request/manager.ts";
 import { checkSequence } from "../request/sequence.ts";
 import { encodeCluster, separateSigningMaterial } from "../wire/cluster.ts";
 import { initRequest, joinRequest, unlockRequest } from "../wire/swarm-requests.ts";
+import { initAnswer } from "./init-answer.ts";
 import { leaveWarning } from "./manager-quorum.ts";
 import { unappliedSettings } from "./swarm-warnings.ts";
 
@@ -67,7 +68,8 @@ export async function postSwarmInit(call: ApiCall): Promise<Answer> {
     request.autoLockManagers === true || spec.encryptionConfig.autoLockManagers;
   const complete = { ...request, spec: { ...spec, encryptionConfig: { autoLockManagers } } };
   const nodeID = await call.context.backend.life.init(complete);
-  if (request.forceNewCluster) warnOfKeptSettings(call, complete);
+  if (!request.forceNewCluster) return { status: 200, body: initAnswer(call, nodeID) };
+  warnOfKeptSettings(call, complete);
   return { status: 200, body: nodeID };
 }
 

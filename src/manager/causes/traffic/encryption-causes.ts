@@ -1,11 +1,15 @@
 /** The warning about networks whose packets cross between public addresses in plain text. */
 
-import { canonicalAddress, isPrivateAddress } from "../../../base/net/ip-address.ts";
 import { command, commandLine } from "../../../base/text/shell-command.ts";
 import { shortList } from "../../../base/text/short-list.ts";
 import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Attachment, Network, Service } from "../../../shared/cluster/objects.ts";
-import { isUndecided, obstaclesToEncryption } from "../../store/queries/encryption.ts";
+import {
+  isUndecided,
+  needsEncryption,
+  obstaclesToEncryption,
+  tunnelAddressOf,
+} from "../../store/queries/encryption.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { namesOf, nodeName } from "../words.ts";
 
@@ -17,10 +21,7 @@ export interface Exposure {
 /** Undefined with private addresses or a single node. A network that has opted out is not named. */
 export function exposureOf(snapshot: Snapshot): Exposure | undefined {
   const nodes = snapshot.list("node").filter((node) => nodeStateOf(node).kind !== "left");
-  const exposed = nodes.filter(({ status }) => {
-    const address = canonicalAddress(status.dataPathAddr ?? status.addr);
-    return address !== undefined && !isPrivateAddress(address);
-  });
+  const exposed = nodes.filter((node) => needsEncryption([tunnelAddressOf(node)]));
   const networks = snapshot.list("network").filter(({ spec }) => isUndecided(spec));
   if (nodes.length < 2 || exposed.length === 0 || networks.length === 0) return undefined;
   const names = shortList(networks.map(({ spec }) => spec.name).sort());

@@ -1,5 +1,7 @@
 /** Which networks are encrypted between nodes, and which nodes can take part. */
 
+import { present } from "../../../base/data/defined.ts";
+import { canonicalAddress, isPrivateAddress } from "../../../base/net/ip-address.ts";
 import type {
   Attachment,
   Cluster,
@@ -9,7 +11,8 @@ import type {
   Node,
   Service,
 } from "../../../shared/cluster/objects.ts";
-import type { Snapshot } from "../store.ts";
+import type { Snapshot, Transaction } from "../store.ts";
+import { findIngressNetwork } from "./finders.ts";
 import { serviceNetworks, usesIngress } from "./service-networks.ts";
 
 /** Docker's driver option. Its value does not matter, except "false". */
@@ -27,6 +30,32 @@ export function isUndecided({ driver, driverOptions }: NetworkSpec): boolean {
 
 export function encryptsNewNetworks(snapshot: Snapshot): boolean {
   return snapshot.list("cluster")[0]?.encryptsNewNetworks === true;
+}
+
+/** Whether others may read the packets between nodes at these addresses. A new cluster is then encrypted. */
+export function needsEncryption(addresses: readonly string[]): boolean {
+  return !addresses.flatMap((address) => canonicalAddress(address) ?? []).every(isPrivateAddress);
+}
+
+/** The address at which the node's tunnels end. */
+export function tunnelAddressOf({ status }: Pick<Node, "status">): string {
+  return status.dataPathAddr ?? status.addr;
+}
+
+/** Changes the cluster's setting. The ingress network follows it while no network is in use. */
+export function switchEncryption(tx: Transaction, isOn: boolean): void {
+  for (const { encryptsNewNetworks: _, ...cluster } of tx.list("cluster"))
+    tx.put("cluster", { ...cluster, ...present({ encryptsNewNetworks: isOn }) });
+  const ingress = findIngressNetwork(tx);
+  if (ingress === undefined) return;
+  const { services, attachments } = obstaclesToEncryption(tx, [ingress]);
+  if (services.length > 0 || attachments.length > 0) return;
+  // Otherwise the published ports of a stack with encrypted networks would turn readable.
+  if (!isOn && tx.list("network").some((other) => other.id !== ingress.id && hasEncryption(other)))
+    return;
+  const { isEncryptedByCluster: _, ...plain } = ingress;
+  const spec = { ...ingress.spec, driverOptions: requestedOptions(ingress) };
+  tx.put("network", withClusterEncryption(tx, { ...plain, spec }));
 }
 
 /** Applies the cluster's setting. The network gets Docker's own option, so the previous release keeps it encrypted. */

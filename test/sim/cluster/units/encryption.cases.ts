@@ -1,12 +1,13 @@
 /** Encrypted tunnels while a daemon is away for days. */
 import assert from "node:assert/strict";
+import type { EncryptionAnswer } from "../../../../src/daemon/api/weft/mesh/encryption.ts";
 import { findCluster } from "../../../../src/manager/store/queries/finders.ts";
 import { servedPorts } from "../checks/convergence.ts";
 import type { Cluster } from "../cluster.ts";
 import { lock, passDays, rotateKeys, stop } from "../encryption.ts";
 import { isolate } from "../faults/networks.ts";
 import type { SimNode } from "../node.ts";
-import { removeNode } from "../operations/nodes.ts";
+import { LISTEN_ADDR, removeNode } from "../operations/nodes.ts";
 import { create } from "../operations/services.ts";
 import { webSpec } from "../operations/specs.ts";
 import { haveTunnel } from "../packets.ts";
@@ -115,3 +116,24 @@ scenario(
     await passDays(cluster, 3, [worker, distant]);
   },
 );
+
+for (const [address, DataPathAddr, encrypted] of [
+  ["203.0.113.1", "", ["ingress"]],
+  ["203.0.113.1", "eth0", []],
+  ["eth0", "", []],
+] as const) {
+  scenario(
+    `encryption: swarm init at ${address} with the data path "${DataPathAddr}" encrypts ${String(encrypted) || "nothing"}`,
+    { nodes: 1, managers: 1 },
+    async ({ cluster }) => {
+      const [node] = cluster.nodes as [SimNode];
+      const init = async (request: object) => {
+        await cluster.ask(node, "POST", "/swarm/leave?force=1");
+        await cluster.ask(node, "POST", "/swarm/init", { ListenAddr: LISTEN_ADDR, ...request });
+        return (await cluster.ask<EncryptionAnswer>(node, "GET", "/weft/encryption")).Setting;
+      };
+      const setting = await init({ AdvertiseAddr: address, DataPathAddr });
+      assert.deepEqual([setting?.IsOn, setting?.Encrypted], [encrypted.length > 0, encrypted]);
+    },
+  );
+}

@@ -90,6 +90,7 @@ async function twoManagers(
     dataDir: a.dataDir,
     hostRoutes: [],
     hasIPv6: false,
+    canEncrypt: false,
   });
   await start({ ...a, certificates, store });
   const b = placeOf("b", 2378);

@@ -59,6 +59,16 @@ it("encrypts the ingress network and later networks, but no earlier one and none
   assert.equal(encrypted(), "ingress shop_default");
 });
 
+it("takes back the encryption of the ingress network only while nothing uses it", async () => {
+  await switchTo("on");
+  await switchTo("off");
+  assert.equal(encrypted(), "");
+  await switchTo("on");
+  await api.backend.store.update((tx) => tx.put("service", makeService({ ports: [makePort()] })));
+  await switchTo("off");
+  assert.equal(encrypted(), "ingress");
+});
+
 it("encrypts an ingress network that replaces the first one", async () => {
   await switchTo("on");
   await api.backend.store.update((tx) => {

@@ -9,11 +9,9 @@ import {
   encryptsNewNetworks,
   hasEncryption,
   isUndecided,
-  obstaclesToEncryption,
-  withClusterEncryption,
+  switchEncryption,
 } from "../../../../manager/store/queries/encryption.ts";
-import { findIngressNetwork } from "../../../../manager/store/queries/finders.ts";
-import type { Snapshot, Transaction } from "../../../../manager/store/store.ts";
+import type { Snapshot } from "../../../../manager/store/store.ts";
 import type { Network } from "../../../../shared/cluster/objects.ts";
 import { refuseUnencryptedNodes } from "../../networks/network-writes.ts";
 import type { Answer, ApiCall } from "../../request/call.ts";
@@ -48,26 +46,15 @@ export function encryptionSettingOf(snapshot: Snapshot): EncryptionSettingAnswer
 export async function postEncryptionOn({ context }: ApiCall): Promise<Answer> {
   return await requireManager(context).store.update((tx) => {
     refuseUnencryptedNodes(tx);
-    for (const cluster of tx.list("cluster"))
-      tx.put("cluster", { ...cluster, encryptsNewNetworks: true });
-    encryptIngress(tx);
+    switchEncryption(tx, true);
     return { status: 200, body: encryptionSettingOf(tx) };
   });
 }
 
-/** Encrypted networks stay so. */
+/** Encrypted networks stay so, except for the ingress network of an unused cluster. That undoes the choice of `swarm init`. */
 export async function postEncryptionOff({ context }: ApiCall): Promise<Answer> {
   return await requireManager(context).store.update((tx) => {
-    for (const { encryptsNewNetworks: _, ...cluster } of tx.list("cluster"))
-      tx.put("cluster", cluster);
+    switchEncryption(tx, false);
     return { status: 200, body: encryptionSettingOf(tx) };
   });
-}
-
-function encryptIngress(tx: Transaction): void {
-  const ingress = findIngressNetwork(tx);
-  if (ingress === undefined) return;
-  const { services, attachments } = obstaclesToEncryption(tx, [ingress]);
-  if (services.length === 0 && attachments.length === 0)
-    tx.put("network", withClusterEncryption(tx, ingress));
 }
