@@ -145,6 +145,8 @@ export interface ContainerState {
   readonly exposedPorts?: readonly string[];
   /** The paths of the image's `VOLUME`. */
   readonly imageVolumes?: readonly string[];
+  /** The host's path of each mount, by its path in the container. Only for an image with a `VOLUME`. */
+  readonly mountSources?: Readonly<Record<string, string>>;
   readonly exitCode?: number;
   /** The Engine's error of the last start. */
   readonly error?: string;

@@ -1,6 +1,7 @@
 /** The cases in which the oldest Docker Engine and today's differ, with one manager of each kind. */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
+import type { WhyAnswer } from "../../../src/daemon/api/weft/reports/why-answer.ts";
 import type { Host } from "../../../src/lab/host.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
@@ -133,6 +134,30 @@ describe("an old and a new Engine", { skip: (await labUnavailable()) ?? false },
     await swarm.remove("db");
     await runOnBoth("renamed");
     await swarm.remove("renamed");
+  });
+
+  it("weft why fails if a mount above or below an image's VOLUME misses the files", async () => {
+    await loadOn(newer, "rows", "FROM busybox\nVOLUME /db/pg\n");
+    const writes = (file: string) => ["rows", "sh", "-c", `touch ${file}; exec sleep 100000`];
+    const names = { above: "/db", below: "/db/pg/data" };
+    for (const [name, dst] of Object.entries(names)) {
+      const options = ["--mode=global", "--stop-signal=KILL", `--mount=src=${name},dst=${dst}`];
+      const create = ["service", "create", "-d", "--no-resolve-image", `--name=${name}`];
+      await newer.dockerOk([...create, ...options, ...writes("/db/pg/rows")]);
+    }
+    for (const name of Object.keys(names)) {
+      const isNamed = async () => {
+        const { code, stdout } = await weft(newer, "why", "--format=json", name);
+        const [cause] = (JSON.parse(stdout) as WhyAnswer).Services[0]?.Causes ?? [];
+        return (
+          code === 1 &&
+          /volume at \/db\/pg, and not in/.test(cause?.Problem ?? "") &&
+          cause?.NodeIDs.length === 2
+        );
+      };
+      await until(isNamed, { what: `the problem of ${name} on both nodes`, ...WAIT });
+      await swarm.remove(name);
+    }
   });
 
   it("a service's driver options apply, or cause a warning", async () => {

@@ -1,6 +1,7 @@
 /** Settings of a service that put the data of its volumes at risk, or have no effect. */
 import { command } from "../../../base/text/shell-command.ts";
 import { isJob, isTaskStateAtLeast } from "../../../shared/cluster/objects.ts";
+import { followsVolumes } from "../../../shared/cluster/volumes/local-volumes.ts";
 import { replicaDataRemarks } from "../../../shared/cluster/volumes/replica-data.ts";
 import { twoWriterWarnings } from "../../../shared/cluster/volumes/two-writers.ts";
 import { isDatabase } from "../../orchestrator/placement/databases.ts";
@@ -8,11 +9,14 @@ import { type Cause, cause } from "../cause.ts";
 import { merged, nodeOf, type Subject } from "../subject.ts";
 import { nodeName } from "../words.ts";
 
+const MOUNT_THERE =
+  "To keep that data, save it with a dump or 'docker cp' first. Then mount a named volume at exactly this path, and restore the data there.";
+
 export function volumeSettingCauses(subject: Subject): readonly Cause[] {
   return [
     ...unprintedWarnings(subject),
     ...otherOptionCauses(subject),
-    ...imageVolumeRemarks(subject),
+    ...imageVolumeCauses(subject),
   ];
 }
 
@@ -45,18 +49,26 @@ function otherOptionCauses({ snapshot, slots }: Subject): readonly Cause[] {
   });
 }
 
-/** Many images declare a volume for files that need not last, so this is only a remark. */
-function imageVolumeRemarks({ service, running }: Subject): readonly Cause[] {
+/** Many images declare a volume for files that need not last, so only a mount that misses them is a problem. */
+function imageVolumeCauses({ service, running }: Subject): readonly Cause[] {
   if (isJob(service.spec)) return [];
   return merged(running, ({ status }) => {
-    const path = status.findings?.imageVolume;
+    const { imageVolume: path, strandedVolume } = status.findings ?? {};
+    if (strandedVolume !== undefined && followsVolumes(service.spec.labels))
+      return {
+        kind: "volume",
+        severity: "warning",
+        isLasting: true,
+        problem: `the program's files are in the image's volume at ${strandedVolume}, and not in the mount above or below it: the next task starts without them`,
+        fix: `${MOUNT_THERE} If these files need not last, mount a volume without a name there.`,
+      };
     if (path === undefined) return undefined;
     return {
       kind: "volume",
       severity: "warning",
       harm: "none",
       problem: `the image has a volume at ${path}, and the service mounts none there: each new task starts without its files`,
-      fix: "To keep that data, save it with a dump or 'docker cp' first. Then mount a named volume at exactly this path, and restore the data there.",
+      fix: MOUNT_THERE,
     };
   });
 }

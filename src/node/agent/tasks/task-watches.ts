@@ -12,6 +12,7 @@ import { ListenerWatch, type ListenerWatchComponents } from "./findings/listener
 import { MemoryKills, type MemoryKillsComponents } from "./findings/memory-kills.ts";
 import { OutputWatch, type OutputWatchComponents } from "./findings/output-watch.ts";
 import { ProblemWatch, type ProblemWatchComponents } from "./findings/problem-watch.ts";
+import { StrandedFiles, type StrandedFilesComponents } from "./findings/stranded-files.ts";
 import { WaitWatch } from "./findings/wait-watch.ts";
 import { WorkerWatch } from "./findings/worker-watch.ts";
 import { IPv6Discovery, type IPv6DiscoveryComponents } from "./ipv6-discovery.ts";
@@ -24,6 +25,7 @@ type TaskWatchesComponents = ListeningWaitComponents &
   ListenerWatchComponents &
   OutputWatchComponents &
   MemoryKillsComponents &
+  StrandedFilesComponents &
   Omit<ProblemWatchComponents, "output"> &
   DisconnectionSources;
 
@@ -37,6 +39,7 @@ export class TaskWatches {
   readonly #worker: WorkerWatch;
   readonly #output: OutputWatch;
   readonly #memoryKills: MemoryKills;
+  readonly #stranded: StrandedFiles;
 
   constructor(components: TaskWatchesComponents) {
     this.#components = components;
@@ -46,6 +49,7 @@ export class TaskWatches {
     this.#worker = new WorkerWatch(components);
     this.#output = new OutputWatch(components);
     this.#memoryKills = new MemoryKills(components);
+    this.#stranded = new StrandedFiles(components);
     this.problems = new ProblemWatch({ ...components, output: this.#output });
     this.wait = new WaitWatch(components);
   }
@@ -61,6 +65,7 @@ export class TaskWatches {
     this.#ipv6.check(container);
     this.#worker.check(container);
     this.#output.check(container);
+    this.#stranded.check(container);
     this.problems.check(container);
     this.checkNetworks();
     if (container?.oomKilled === true) this.noteOutOfMemory();

@@ -25,7 +25,7 @@ const DEFAULT_RETRIES = 3;
 
 /** Undefined for containers that belong to no task. */
 export function containerStateOf(inspected: unknown): ContainerState | undefined {
-  const { Id: containerID, State, Config, NetworkSettings } = decodeContainer(inspected);
+  const { Id: containerID, State, Config, Mounts, NetworkSettings } = decodeContainer(inspected);
   const taskID = Config.Labels[TASK_LABEL];
   if (containerID === undefined || taskID === undefined) return undefined;
   const phase = CONTAINER_PHASES[State.Status] ?? "exited";
@@ -33,6 +33,8 @@ export function containerStateOf(inspected: unknown): ContainerState | undefined
   // A container that could not start has an exit code too, such as 127 for a missing program.
   const hasExitCode = phase === "exited" || (phase === "created" && failure !== undefined);
   const { ExitCode: checkCode, Output: output = "" } = State.Health.Log.at(-1) ?? {};
+  const imageVolumes = Object.keys(Config.Volumes);
+  const sources = Mounts.map(({ Destination, Source }) => [Destination, Source] as const);
   return {
     containerID,
     taskID,
@@ -51,8 +53,9 @@ export function containerStateOf(inspected: unknown): ContainerState | undefined
       exitCode: hasExitCode ? State.ExitCode : undefined,
       error: failure,
       oomKilled: State.OOMKilled || undefined,
+      mountSources: imageVolumes.length > 0 ? Object.fromEntries(sources) : undefined,
     }),
-    ...present({ imageVolumes: Object.keys(Config.Volumes) }),
+    ...present({ imageVolumes }),
   };
 }
 

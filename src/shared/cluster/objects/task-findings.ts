@@ -133,6 +133,8 @@ export interface TaskFindings {
   readonly outdatedVolume?: string;
   /** The path of an image's `VOLUME` without a mount. The Engine puts an anonymous volume there. */
   readonly imageVolume?: string;
+  /** Such a path with the program's files, although the task has a mount above or below it. */
+  readonly strandedVolume?: string;
   /** The targets of the mounts that the image declares as its `VOLUME`. Set from `ready` on, if the task keeps data. */
   readonly declaredMounts?: { readonly targets: readonly string[] };
   /** The container is paused, as by `docker pause`. */

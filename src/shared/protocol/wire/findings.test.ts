@@ -41,6 +41,7 @@ test("findings come as they were sent", () => {
     needsManager: true,
     outdatedVolume: "site_files",
     imageVolume: "/var/lib/data",
+    strandedVolume: "/var/lib/data",
     declaredMounts: { targets: ["/var/lib/db"] },
   };
   assert.deepEqual(received(findings), findings);

@@ -84,6 +84,7 @@ export function decodeFindings(message: TaskFindingsMessage): TaskFindings {
       missing: MISSING_KINDS.find((known) => known === missing),
       outdatedVolume: /^\w[\w.-]{0,254}$/.exec(message.outdatedVolume)?.[0],
       imageVolume: plainLine(message.imageVolume, FINDING_LIMITS.lineLength) || undefined,
+      strandedVolume: plainLine(message.strandedVolume, FINDING_LIMITS.lineLength) || undefined,
       declaredMounts: message.declaredMounts && {
         targets: message.declaredMounts.targets
           .slice(0, FINDING_LIMITS.mounts)
