@@ -128,6 +128,8 @@ export interface ContainerState {
   readonly taskID: string;
   readonly phase: ContainerPhase;
   readonly health: ContainerHealth;
+  /** The Engine has only listed the container, so the fields about its settings are missing. */
+  readonly isOutline?: true;
   /** The processes of a running container are frozen. */
   readonly isPaused?: true;
   /** The container has a health check, which may not have begun. */

@@ -71,7 +71,9 @@ export class TaskWatches {
     if (container?.oomKilled === true) this.noteOutOfMemory();
     setFindings({
       paused: container?.isPaused,
-      ...(container && imageVolumeFindings(container.imageVolumes ?? [], machine.task.spec)),
+      ...(container &&
+        !container.isOutline &&
+        imageVolumeFindings(container.imageVolumes ?? [], machine.task.spec)),
     });
     return { serving };
   }

@@ -79,7 +79,8 @@ export function containerStateOfRow({
   Labels,
   State,
 }: ContainerRow): ContainerState | undefined {
-  return containerStateOf({ Id, Config: { Labels }, State: { Status: State } });
+  const state = containerStateOf({ Id, Config: { Labels }, State: { Status: State } });
+  return state && { ...state, isOutline: true };
 }
 
 /** The containers' states in the Engine's list, as a text for comparisons. */
