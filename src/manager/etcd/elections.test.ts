@@ -30,7 +30,7 @@ test("heartbeats are a tenth of the timeout, and a manager with the shortest tim
       [300, 3_000],
     ],
   );
-  // Release 0.7.0 has these too. The first interval may have nearly passed when a heartbeat arrives.
+  // The first interval may have nearly passed when a heartbeat arrives.
   assert.deepEqual(timingOf(1_000), [220, 1_100]);
   const [longest = 0] = timingOf(10_000);
   assert.ok(2 * longest < 1_100 - 220);

@@ -65,7 +65,7 @@ const HEARTBEATS = 10;
 /** etcd demands five intervals in an election timeout. The first has partly passed, so five take ELECTION_MS_MIN on average. */
 const HEARTBEAT_MS_MIN = 220;
 /**
- * A manager does not know the leader's timeout, and its own may be the shortest, as in release 0.7.0. It may then begin an
+ * A manager does not know the leader's timeout, and its own may be the shortest. It may then begin an
  * election after 880 ms, so two heartbeats have to fit into that time.
  */
 export const HEARTBEAT_MS_MAX = 400;

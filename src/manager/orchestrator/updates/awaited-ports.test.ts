@@ -117,18 +117,6 @@ test("a task that listens does not end the pause for another one's failure", asy
   assert.equal(stateOf(cluster), "paused v1 v2 v2");
 });
 
-test("the manager releases a task that its node keeps starting for a second port", async () => {
-  await using cluster = await updating({ from: TWO });
-  const task = startingOf(cluster) ?? assert.fail();
-  cluster.slow.add("n1").add("n2");
-  const findings = { listening: ONE_OF_TWO };
-  await cluster.store.update((tx) =>
-    tx.put("task", { ...task, status: { ...task.status, findings } }),
-  );
-  await cluster.settle();
-  assert.equal(startingOf(cluster)?.orchestration?.awaitedPorts, undefined);
-});
-
 const { afterMs: _afterMs, ...ADOPTED } = GOOD;
 const waits: readonly [string, UpdateInit, number][] = [
   ["on another port", {}, 30_000],

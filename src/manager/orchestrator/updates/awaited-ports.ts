@@ -93,7 +93,7 @@ export function noteAwaitedPorts(context: ServiceContext, tasks: readonly Task[]
   return changedTasks(tasks, (task) => {
     if (task.orchestration?.awaitedPorts === undefined || !isWanted(task)) return task;
     const { awaitedPorts: before, ...orchestration } = task.orchestration;
-    if (isUnchecked || hasEndedWait(task, before)) return { ...task, orchestration };
+    if (isUnchecked || hasEndedWait(task)) return { ...task, orchestration };
     if (!lacksAwaitedPort(task)) return task;
     isServed ??= tasks.some(serves);
     const lackingSince = before.lackingSince ?? context.deadlines.now;
@@ -111,11 +111,8 @@ export function noteAwaitedPorts(context: ServiceContext, tasks: readonly Task[]
   });
 }
 
-/** A node of version 0.7.0 keeps the task `starting` for all ports, until the manager removes them. */
-function hasEndedWait(task: Task, { ports }: AwaitedPorts): boolean {
-  const { state, findings } = task.status;
-  if (state === "running") return !lacksAwaitedPort(task);
-  return state === "starting" && commonRanges(ports, findings?.listening?.served ?? []).length > 0;
+function hasEndedWait(task: Task): boolean {
+  return task.status.state === "running" && !lacksAwaitedPort(task);
 }
 
 function hasPortWaitTimedOut(

@@ -65,7 +65,7 @@ export function isEarlyRule(rule: ListedRule): boolean {
   return rule.priority <= REPLY_RULE_PRIORITY && !isOwnRule(rule);
 }
 
-/** A rule that has moved ahead has the protocol of Weft's routes. Version 0.7.0 would not know it as its own otherwise. */
+/** A rule that has moved ahead has the protocol of Weft's routes. Its priority does not show that it is Weft's. */
 export function protocolOf({ priority, table }: RoutingRule): number {
   const hasMoved = table !== NO_TABLE && priority < REPLY_RULE_PRIORITY;
   return hasMoved ? ROUTE_PROTOCOL : REPLY_RULE_PROTOCOL;
