@@ -27,7 +27,7 @@ const ORDERS: Readonly<Record<string, readonly (readonly string[])[]>> = {
     ["orchestrator", "dispatcher"],
     ["autoscaler"],
     ["causes"],
-    ["rebalancer", "releases", "volume-moves"],
+    ["one-offs", "rebalancer", "releases", "volume-moves"],
   ],
   "src/node": [["datapath", "gossip", "keeper", "engine"], ["proxy"], ["floating"], ["agent"]],
   "src/node/datapath": [

@@ -1,13 +1,14 @@
 /** Calls a daemon's API. */
 
 import type { IncomingMessage, RequestOptions } from "node:http";
+import type { Duplex } from "node:stream";
 import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { recordOf, stringOf } from "../../base/data/decode.ts";
 import { NotFoundError, UnavailableError } from "../../base/errors.ts";
 import { withoutRpcWords } from "../../base/text/rpc-words.ts";
 import { WARNING_HEADER } from "../../shared/cluster/nodes/manager-warning.ts";
-import { type DaemonLink, send } from "./connection/daemon-request.ts";
+import { type DaemonLink, send, upgrade } from "./connection/daemon-request.ts";
 import { environmentFor } from "./connection/docker-cli.ts";
 import { findDaemon } from "./connection/find-daemon.ts";
 import { UsageError } from "./usage-error.ts";
@@ -41,7 +42,7 @@ export async function askDaemon(
   const body = await text(await successful(answer)).catch((cause: unknown) => {
     throw new UnavailableError(`${link.name}: the daemon's answer has ended early`, { cause });
   });
-  return JSON.parse(body) as unknown;
+  return body === "" ? undefined : (JSON.parse(body) as unknown);
 }
 
 /** A question of a command that runs for long. It is repeated while the daemon is away. */
@@ -67,6 +68,13 @@ export async function streamFromDaemon(
   return await successful(await send(await linkTo(host), { path, signal }));
 }
 
+/** Resolves with the connection of a POST that the daemon has upgraded. Each direction ends by itself. */
+export async function upgradeAtDaemon(host: string | undefined, path: string): Promise<Duplex> {
+  const { answer, connection } = await upgrade(await linkTo(host), path);
+  if (connection === undefined) throw new UnavailableError(await refusalOf(answer));
+  return connection;
+}
+
 /**
  * The environment for a child `docker`, which then reaches this command's daemon over the same SSH login. This process
  * relays the child's connections, so it must not block while the child runs.
@@ -88,7 +96,7 @@ function linkTo(host: string | undefined): Promise<DaemonLink> {
 
 async function successful(answer: IncomingMessage): Promise<IncomingMessage> {
   const status = answer.statusCode;
-  if (status === 200) return answer;
+  if (status === 200 || status === 204) return answer;
   const reason = await refusalOf(answer);
   if (status === 404) throw new NotFoundError(reason);
   throw status === 400 ? new UsageError(reason) : new UnavailableError(reason);

@@ -15,6 +15,8 @@ export interface Command {
   readonly summary: string;
   /** The operands in the usage line, as "[SERVICE]". */
   readonly operands?: string;
+  /** The words after the first operand are another program's, so none of them is an option. */
+  readonly passesOnWords?: true;
   /**
    * By what selects each: a first operand, a flag, or both, as in "copy", "--format json" and "copy --save". A flag has an
    * effect only if all selected actions list it.

@@ -13,6 +13,7 @@ const GROUPS: Readonly<Record<string, Loaders>> = {
     deploy: async () => (await import("./deploy.ts")).deployCommand,
     why: async () => (await import("./reports/why.ts")).whyCommand,
     logs: async () => (await import("./logs/logs.ts")).logsCommand,
+    run: async () => (await import("./run/run.ts")).runCommand,
     stats: async () => (await import("./reports/stats.ts")).statsCommand,
     ui: async () => (await import("./ui.ts")).uiCommand,
     nodes: async () => (await import("./reports/nodes.ts")).nodesCommand,

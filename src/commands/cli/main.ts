@@ -16,7 +16,7 @@ import { commandHelp, overviewHelp } from "./help/help.ts";
 import { unknownCommand } from "./help/unknown-command.ts";
 import { actionWords, unusedFlagWarnings } from "./options/actions.ts";
 import { commandFirst } from "./options/context-option.ts";
-import { splitWords } from "./options/options.ts";
+import { splitAfterOperand, splitWords } from "./options/options.ts";
 import { UsageError } from "./usage-error.ts";
 import { warnOnce } from "./warn-once.ts";
 
@@ -53,15 +53,19 @@ async function main(argv: readonly string[]): Promise<number> {
   return await runCommand(name === "--version" ? "version" : name, words);
 }
 
-async function runCommand(name: string, words: readonly string[]): Promise<number> {
+async function runCommand(name: string, typed: readonly string[]): Promise<number> {
   const load = Object.hasOwn(COMMANDS, name) ? COMMANDS[name] : undefined;
   if (load === undefined) {
-    const message = unknownCommand(name, words, Object.keys(COMMANDS));
+    const message = unknownCommand(name, typed, Object.keys(COMMANDS));
     process.stderr.write(`weft: ${message}\nSee 'weft help'\n`);
     return 2;
   }
   const command = await load();
-  if (words.includes("--help") || words.includes("-h")) {
+  const [own, passedOn] = command.passesOnWords
+    ? splitAfterOperand(command.options ?? {}, typed)
+    : [typed, []];
+  const words = passedOn.length === 0 ? own : [...own, "--", ...passedOn];
+  if (own.includes("--help") || own.includes("-h")) {
     process.stdout.write(commandHelp(name, command));
     return 0;
   }

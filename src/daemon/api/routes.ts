@@ -69,6 +69,7 @@ import { getMetrics } from "./weft/reports/metrics.ts";
 import { getOverview } from "./weft/reports/overview.ts";
 import { getStats } from "./weft/reports/stats.ts";
 import { getWhy } from "./weft/reports/why.ts";
+import { getRun, postRun, postRunEnd, postRunStart } from "./weft/runs/runs.ts";
 import { postPromote } from "./weft/services/promote.ts";
 import {
   getRebalance,
@@ -277,6 +278,15 @@ export const API_ROUTES: readonly ApiRoute[] = [
     getStats,
     "measures the CPU and memory of all tasks, or with `service=NAME` of one service",
   ),
+  change("POST", "/weft/runs", postRun, "prepares a task of `service` for `weft run`"),
+  weft(
+    "GET",
+    "/weft/runs/:id",
+    getRun,
+    "waits for another state than `known`. The task ends if this request is cut, or missing for a minute",
+  ),
+  change("POST", "/weft/runs/:id/start", postRunStart, "starts the prepared task"),
+  change("POST", "/weft/runs/:id/end", postRunEnd, "stops and removes the task"),
   change(
     "POST",
     "/weft/promote",

@@ -14,6 +14,7 @@ import { Dispatcher } from "../../manager/dispatcher/dispatcher.ts";
 import { KeyRotation } from "../../manager/dispatcher/encryption/key-rotation.ts";
 import { GossipKeys } from "../../manager/dispatcher/gossip-keys.ts";
 import type { ReplicatedStore } from "../../manager/etcd/replicated-store.ts";
+import { OneOffs } from "../../manager/one-offs/one-offs.ts";
 import { startControlLoops } from "../../manager/orchestrator/control-loops.ts";
 import { Rebalancer } from "../../manager/rebalancer/rebalancer.ts";
 import type { DriverStore } from "../../manager/store/driver-store.ts";
@@ -62,6 +63,7 @@ export class LeaderRole implements Startable {
   readonly tunnelKeys: KeyRotation;
   readonly rootRotator: RootRotator;
   readonly lock: ClusterLock;
+  readonly oneOffs: OneOffs;
   readonly #components: LeaderComponents;
   readonly #rebalancer: Rebalancer;
   readonly #autoscaler: Autoscaler;
@@ -103,6 +105,7 @@ export class LeaderRole implements Startable {
       survey: () => this.dispatcher.surveyUsage(),
     });
     this.#moveReaper = new MoveReaper({ store, clock, log });
+    this.oneOffs = new OneOffs({ store, clock, log });
     this.#volumes = new VolumeController({ store, clock, log, plugins });
     this.#orders = new CertificateOrders({
       store,
@@ -121,6 +124,7 @@ export class LeaderRole implements Startable {
 
   async start(): Promise<void> {
     this.#loops = startControlLoops({ ...this.#components, hostRoutes: readHostRoutes });
+    this.oneOffs.start();
     const { isElected, mayBeOld } = this.#components;
     await this.dispatcher.start({ isElected, mayBeOld });
     await this.gossipKeys.start();
@@ -153,6 +157,7 @@ export class LeaderRole implements Startable {
 
   async stop(): Promise<void> {
     await stopAll([
+      () => this.oneOffs.stop(),
       () => this.lock.stop(),
       () => this.stopMembers(),
       () => this.#orders.stop(),

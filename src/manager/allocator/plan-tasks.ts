@@ -54,7 +54,10 @@ export function planTasks(
     examined += 1;
     const task = snapshot.get("task", id);
     const entry =
-      task && (endpoints.get(task.serviceID) ?? allocated(snapshot, backlog, task.serviceID));
+      task &&
+      (ofOneOff(task) ??
+        endpoints.get(task.serviceID) ??
+        allocated(snapshot, backlog, task.serviceID));
     if (task === undefined || entry === undefined) return;
     const result = orRefusal(() => allocateTask(snapshot, task, entry, pools, now));
     const isFailed = result !== undefined && "kind" in result;
@@ -96,6 +99,16 @@ export function planSuccessors(
     room -= weightOf([result]);
   }
   return tasks;
+}
+
+/** A task of `weft run` is allocated like that of a service without ports and virtual IPs. */
+function ofOneOff(task: Task): ServiceEndpoint | undefined {
+  if (task.oneOff === undefined) return undefined;
+  const { serviceID: id, version, createdAt, updatedAt, specVersion } = task;
+  const spec = { ...task.serviceAnnotations, taskTemplate: task.spec, mode: {} };
+  const endpoint = { spec: { mode: "dnsrr", ports: [] }, ports: [], virtualIPs: [] } as const;
+  const service = { id, version, createdAt, updatedAt, specVersion, spec };
+  return { service, result: { kind: "endpoint", endpoint }, isChanged: false };
 }
 
 /** The known result for a service that this pass has not examined. Undefined if the next pass has to examine it. */

@@ -12,6 +12,7 @@ import {
   type TaskState,
 } from "../../shared/cluster/objects.ts";
 import { registryAuthFor } from "../../shared/cluster/services/registry-auth.ts";
+import { asReplica } from "../../shared/cluster/tasks/one-off.ts";
 import {
   mustStop,
   type TaskAssignment,
@@ -46,7 +47,10 @@ export function assignmentsOfNode(
   for (const task of snapshot.tasksOfNode(nodeID)) {
     guarded(leaving.onDamage, `task ${task.id}`, undefined, () => {
       if (!isTaskStateAtLeast(task.status.state, "assigned")) return;
-      const registryAuth = registryAuthFor(snapshot.get("service", task.serviceID), task);
+      const registryAuth = registryAuthFor(
+        snapshot.get("service", asReplica(task).serviceID),
+        task,
+      );
       const desiredState = allowedState(task, leaving);
       const volumes = volumesOf(snapshot, task);
       assignments.set(task.id, {

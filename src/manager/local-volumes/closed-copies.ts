@@ -4,6 +4,7 @@ import { defined, present } from "../../base/data/defined.ts";
 import { onceForEach } from "../../base/data/memo.ts";
 import type { CopyWriter, Labels, Node, StoredRecord, Task } from "../../shared/cluster/objects.ts";
 import { sameValue } from "../../shared/cluster/same-value.ts";
+import { asReplica } from "../../shared/cluster/tasks/one-off.ts";
 import { contentOf, isBoundPath } from "../../shared/cluster/volumes/copy-records.ts";
 import {
   bindsAgainOn,
@@ -71,14 +72,14 @@ function requiredOn(
     const volumes = sentVolumesOf(snapshot, task) ?? [];
     return { volumes, files: volumes.filter((name) => claimsOn(node).has(name)), shares: [] };
   }
-  const names = directoriesOn(node, task);
+  const names = directoriesOn(node, task).filter((name) => !task.oneOff?.restores?.includes(name));
   if (names.length === 0) return { volumes: [], files: [], shares: [] };
   const records = [...recordsOn(node).filter(isWorthKeeping), ...lossesOn(snapshot, node)];
-  const files = names.filter((name) => isAwaited(snapshot, task, node, name, records));
+  const files = names.filter((name) => isAwaited(snapshot, asReplica(task), node, name, records));
   return {
     volumes: files.filter((name) => !isBoundPath(name) && !bindsAgainOn(node, task, name)),
     files,
-    shares: names.filter((name) => isOfShare(snapshot, task, node, name)),
+    shares: names.filter((name) => isOfShare(snapshot, asReplica(task), node, name)),
   };
 }
 

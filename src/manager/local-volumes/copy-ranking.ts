@@ -1,7 +1,9 @@
 /** Orders the nodes that have a task's local volumes. Only `placeOf` uses it. Pure. */
+
 import { onceForEach } from "../../base/data/memo.ts";
 import type { Node, Service, Task } from "../../shared/cluster/objects.ts";
 import { isWritable } from "../../shared/cluster/tasks/failover.ts";
+import { asReplica } from "../../shared/cluster/tasks/one-off.ts";
 import { isInPhase } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   followedVolumesOf,
@@ -170,7 +172,7 @@ const writtenBy = onceForEach(
 const usersAmong = onceForEach((tasks: readonly Task[]) => {
   const users = new Map<string, Task[]>();
   for (const task of tasks) {
-    for (const { name } of followedVolumesOf(task)) {
+    for (const { name } of followedVolumesOf(asReplica(task))) {
       if (!isInPhase(task, "starting", "running")) continue;
       const known = users.get(name);
       if (known === undefined) users.set(name, [task]);

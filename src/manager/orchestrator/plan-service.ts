@@ -196,9 +196,9 @@ export function inWholeSlots(tasks: readonly Task[], room: number): readonly (re
   return parts;
 }
 
-/** The tasks of a service that is gone or held. */
+/** The tasks of a service that is gone or held. A task of `weft run` never has a service, and ends with its client. */
 function removed(tasks: readonly Task[]): readonly Task[] {
   return tasks
-    .filter((task) => task.desiredState !== "remove")
+    .filter((task) => task.desiredState !== "remove" && task.oneOff === undefined)
     .map((task) => endedAs("surplus", task));
 }

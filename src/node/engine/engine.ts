@@ -50,6 +50,10 @@ export interface ContainerConfig {
   readonly groups?: readonly string[];
   readonly tty?: boolean;
   readonly openStdin?: boolean;
+  /** The end of an attached client's input is the end of the program's. */
+  readonly stdinOnce?: boolean;
+  /** The terminal's first size. Engines before 23 ignore it. */
+  readonly terminal?: { readonly rows: number; readonly columns: number };
   readonly readOnly?: boolean;
   readonly init?: boolean;
   readonly stopSignal?: string;

@@ -1,4 +1,5 @@
-/** `docker exec`, `logs`, `cp`, `top`, `stats` and `inspect` for tasks on other nodes, and `weft stats`. */
+/** `docker exec`, `logs`, `cp`, `top`, `stats` and `inspect` for tasks on other nodes, `weft stats` and `weft run`. */
+
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { after, before, describe, it } from "node:test";
@@ -7,6 +8,7 @@ import type { Host } from "../../../src/lab/host.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
 import { type RunningTask, Swarm, weft } from "../../support/swarm.ts";
+import { runCases } from "./run-cases.ts";
 
 const ON_N3 = ["--constraint", "node.hostname==n3"];
 const SHELL = ["--stop-signal", "SIGKILL", "busybox", "sh", "-c"];
@@ -175,6 +177,8 @@ describe("any task, from a manager", { skip: (await labUnavailable()) ?? false }
     const { stdout } = await weft(follower, "stats", "--by", "task");
     assert.match(stdout, /^web\.1 +n3 +[\d.]+% +[\d.]+[KM]iB \/ 64MiB +0$/m);
   });
+
+  describe("weft run", () => runCases(() => swarm));
 
   it("a dump fails on both managers when the task's daemon ends, and so does the next exec", async () => {
     const reader = "(head -c 5000000 >/dev/null; touch /run/dumps; cat >/dev/null)";

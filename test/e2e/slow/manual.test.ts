@@ -18,7 +18,7 @@ import { unharmed } from "../../support/load.ts";
 import { prepareCIKey } from "../../support/manual/ci-key.ts";
 import { Guide, type GuideOptions } from "../../support/manual/guide.ts";
 import { startIssuer } from "../../support/pebble.ts";
-import { Swarm } from "../../support/swarm.ts";
+import { Swarm, weft } from "../../support/swarm.ts";
 
 /** A run at the page's time would disturb the test. */
 const HOUR = (new Date().getUTCHours() + 12) % 24;
@@ -40,12 +40,10 @@ describe("the manual", { skip }, () => {
   let swarm: Swarm;
   let withIssuer: GuideOptions;
   let backup: Guide;
-  let restore: Guide;
   let rows: string;
 
-  const sql = (text: string) =>
-    swarm.docker("exec", "shop_db", "psql", "-U", "postgres", "-Atc", text);
-  const updateJob = (flag: string) => swarm.docker("service", "update", "-d", flag, "shop_backup");
+  const sql = (text: string, database = "postgres") =>
+    swarm.docker("exec", "shop_db", "psql", "-U", "postgres", "-d", database, "-Atc", text);
   /** Runs a script in the application's volume, whose image has no shell. */
   async function inUploads(script: string): Promise<string> {
     const [app] = await swarm.converged("shop_app", WAIT.timeoutMs);
@@ -60,10 +58,15 @@ describe("the manual", { skip }, () => {
     const page = await swarm.manager.execOk(curl.split(" "));
     return Number(/^weft_job_last_success\w+\{service="shop_backup"\} (.+)$/m.exec(page)?.[1]);
   }
-  async function backUp(start: () => Promise<unknown>): Promise<void> {
+  async function backUp(): Promise<void> {
     const earlier = await lastSuccess();
-    await start();
+    await swarm.docker("service", "update", "--detach", "--force", "shop_backup");
     await until(async () => (await lastSuccess()) > earlier, { what: "a backup", ...WAIT });
+  }
+  async function restore(chapter: Guide): Promise<void> {
+    await chapter.finish();
+    assert.equal(await sql(ROWS), rows);
+    assert.equal(await inUploads("cat a.png"), "picture");
   }
 
   before(async () => {
@@ -185,61 +188,53 @@ describe("the manual", { skip }, () => {
       .client()
       .spawn([...NODE, join(REPOSITORY, "test/support/restic-server.ts"), `${PORT}`]);
     await until(() => server.output().includes("listening"), { what: "the repository", ...WAIT });
-    backup = new Guide("guides/database-backups.md#set-it-up,run-the-first-backup", swarm.lab, {
-      directory,
-      replace: {
-        "https://USER:PASSWORD@backup.example.com": `http://${swarm.client().ip}:${PORT}`,
-        "0 3 * * *": `0 ${HOUR} * * *`,
-        // The lab's image has restic.
-        "RUN apt-get": "#",
+    backup = new Guide(
+      "guides/database-backups.md#set-it-up,run-the-first-backup,back-up-every-night",
+      swarm.lab,
+      {
+        directory,
+        replace: {
+          "https://USER:PASSWORD@backup.example.com": `http://${swarm.client().ip}:${PORT}`,
+          "0 3 * * *": `0 ${HOUR} * * *`,
+          // The lab's image has restic.
+          "RUN apt-get": "#",
+        },
       },
-    });
+    );
     await backup.run("Set it up");
     const refuses = async (text: string) => {
-      await updateJob("--force");
-      const logs = () => swarm.docker("service", "logs", "--raw", "shop_backup");
-      await until(async () => (await logs()).includes(text), { what: text, ...WAIT });
+      const { code, stdout } = await weft(swarm.manager, "run", "shop_restic", "sh", "/backup.sh");
+      assert.deepEqual([code, stdout], [1, `${text}\n`]);
     };
     await sql("DELETE FROM users");
     await refuses("the database is empty");
     await sql("INSERT INTO users SELECT md5(random()::text) FROM generate_series(1, 1000)");
     await refuses("/uploads is empty");
-    assert.equal(await lastSuccess(), 0);
-    // A hold ends the run's further attempts.
-    await updateJob("--label-add=weft.hold=true");
-    await until(async () => (await swarm.tasks("shop_backup")).length === 0, {
-      what: "the hold",
-      ...WAIT,
-    });
-    await updateJob("--label-rm=weft.hold");
   });
 
   it("backs up the volume on its node", async () => {
     await inUploads("echo picture > a.png");
     rows = await sql(ROWS);
     assert.match(rows, /^1000\|/);
-    await backUp(() => backup.finish());
+    await backup.finish();
+    await backUp();
   });
 
-  it("gets deleted rows back from the snapshot before the latest", async () => {
+  it("gets deleted rows back from the snapshot before the latest, and keeps the newer rows", async () => {
     const look = async () =>
       /snapshot (\w+) saved/.exec(await swarm.docker("service", "logs", "--raw", "shop_backup"));
     const [, snapshot = ""] = await until(look, { what: "the snapshot's ID", ...WAIT });
     await sql("DELETE FROM users WHERE name > (SELECT min(name) FROM users)");
-    await backUp(() => updateJob("--force"));
-    restore = new Guide(
-      "guides/database-backups.md#get-deleted-rows-back,after-the-loss-of-a-node",
-      swarm.lab,
-      {
-        directory,
-        replace: { "4f2a91c7": snapshot },
-        // A demotion takes a moment.
-        repeat: /^docker node rm/,
-      },
-    );
-    await backUp(() => restore.run("Get deleted rows back"));
+    await backUp();
+    const replace = { "4f2a91c7": snapshot };
+    await new Guide("guides/database-backups.md#get-deleted-rows-back", swarm.lab, {
+      directory,
+      replace,
+    }).finish();
     assert.equal(await sql(ROWS), rows);
-    await swarm.converged("shop_app", WAIT.timeoutMs);
+    const replaced = await sql("SELECT datname FROM pg_database WHERE datname LIKE 'replaced_%'");
+    assert.match(await sql(ROWS, replaced), /^1\|/);
+    await backUp();
   });
 
   it("deploys a built image", () => new Guide("guides/images.md", swarm.lab).finish());
@@ -263,30 +258,34 @@ describe("the manual", { skip }, () => {
       repeat: /^weft stats/,
     }).finish());
 
-  // This chapter comes last, because a reader keeps all three hosts.
-  it("restores rows and files after the loss of their node", async () => {
+  // These chapters come last, because a reader keeps all three hosts.
+  it("restores rows and files after the loss of their node, and continues the backups", async () => {
     await swarm.host(3).crash();
-    await restore.finish();
-    assert.equal(await sql(ROWS), rows);
-    assert.equal(await inUploads("cat a.png"), "picture");
+    await until(async () => (await swarm.node("n3")).Status.State === "down", {
+      what: "n3 to be down",
+      ...WAIT,
+    });
+    await restore(
+      new Guide("guides/database-backups.md#after-the-loss-of-a-node", swarm.lab, { directory }),
+    );
+    await backUp();
   });
 
-  it("overwrites no newer data in a second restore, and continues the backups", async () => {
-    await sql("DELETE FROM users WHERE name > (SELECT min(name) FROM users)");
-    await inUploads("echo newer > a.png");
-    for (const name of ["shop_restore-db", "shop_restore-uploads"]) {
-      await swarm.docker("service", "scale", "--detach", `${name}=1`);
-      const look = async () =>
-        (await swarm.tasks(name)).find(
-          ({ Status, DesiredState }) =>
-            DesiredState !== "remove" && /complete|failed/.test(Status.State),
-        );
-      const { Status } = await until(look, { what: `the end of ${name}`, ...WAIT });
-      assert.equal(Status.State, "failed");
-    }
-    assert.match(await sql(ROWS), /^1\|/);
-    assert.equal(await inUploads("cat a.png"), "newer");
-    await backUp(() => updateJob("--force"));
+  it("restores rows and files after the loss of the cluster", async () => {
+    await swarm.host(2).crash();
+    const { manager } = swarm;
+    await swarm.docker("swarm", "leave", "--force");
+    const ids = async (...list: string[]) =>
+      (await manager.engineOk(list)).split("\n").filter(Boolean);
+    for (const id of await ids("ps", "-aq")) await manager.engine(["rm", "--force", id]);
+    for (const name of await ids("volume", "ls", "-q"))
+      await manager.engineOk(["volume", "rm", name]);
+    await swarm.docker("swarm", "init", "--advertise-addr", manager.ip);
+    await restore(
+      new Guide("guides/database-backups.md#after-the-loss-of-the-cluster", swarm.lab, {
+        directory,
+      }),
+    );
   });
 });
 

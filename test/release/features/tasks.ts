@@ -59,6 +59,11 @@ export const TASKS: Features = {
     await n1.shows("weft stats far", /far\.1 +n2 +[\d.]+% +[\d.]+[KM]iB/);
   },
 
+  async "a command runs in a new task on another node"(cluster) {
+    await cluster.create("far", `${ON_N2} ${SLEEP}`);
+    assert.equal(await cluster.n1.sh("echo in | weft run far cat"), "in");
+  },
+
   async "a task gets a device and other container options"(cluster) {
     const labels = ["devices=/dev/zero:/dev/mine", "shm-size=5m", "pid=host"];
     const options = labels.map((label) => `--container-label weft.container.${label}`).join(" ");

@@ -1,5 +1,7 @@
 /** Sends one HTTP request to a daemon. */
+
 import type { IncomingMessage, RequestOptions } from "node:http";
+import type { Duplex } from "node:stream";
 import { UnavailableError } from "../../../base/errors.ts";
 import { request } from "../../../base/net/node-http.ts";
 import { command } from "../../../base/text/shell-command.ts";
@@ -32,6 +34,26 @@ export function send(
         reject(new UnavailableError(`${link.name}: ${problemOf(link, cause)}`, { cause }));
       })
       .end(body);
+  });
+}
+
+/** Resolves without a connection if the daemon refuses. */
+export function upgrade(
+  link: DaemonLink,
+  path: string,
+): Promise<{ readonly answer: IncomingMessage; readonly connection?: Duplex }> {
+  const headers = { Connection: "Upgrade", Upgrade: "tcp" };
+  return new Promise((resolve, reject) => {
+    request({ method: "POST", path, headers, socketPath: link.socketPath })
+      .on("response", (answer) => resolve({ answer }))
+      .on("upgrade", (answer, connection, head) => {
+        connection.on("error", () => {}).unshift(head);
+        resolve({ answer, connection });
+      })
+      .on("error", (cause: NodeJS.ErrnoException) => {
+        reject(new UnavailableError(`${link.name}: ${problemOf(link, cause)}`, { cause }));
+      })
+      .end();
   });
 }
 

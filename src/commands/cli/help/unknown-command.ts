@@ -14,7 +14,7 @@ import {
 const DOCKER_COMMANDS: Readonly<Record<string, readonly string[]>> = {
   "": [
     ..."service stack node swarm network container image system".split(" "),
-    ..."ps exec inspect info events run cp top".split(" "),
+    ..."ps exec inspect info events cp top".split(" "),
   ],
   "swarm ": ["init", "join", "join-token", "leave", "unlock"],
   "service ": ["create", "ls", "scale", "update", "rollback", "rm"],

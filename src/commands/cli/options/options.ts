@@ -112,6 +112,17 @@ export function splitWords(
   };
 }
 
+/** The words up to the first operand, and the others. Both lack a "--" beside that operand. */
+export function splitAfterOperand(
+  table: OptionTable,
+  words: readonly string[],
+): readonly [own: readonly string[], others: readonly string[]] {
+  const operand = lenientTokens(table, words).find(({ kind }) => kind === "positional");
+  const end = operand === undefined ? words.length : operand.index + 1;
+  const own = words.slice(0, end).filter((word) => word !== "--");
+  return [own, words.slice(words[end] === "--" ? end + 1 : end)];
+}
+
 /** Throws a UsageError for an unknown flag. Its value would otherwise count as an operand. */
 function tokensOf(table: OptionTable, words: readonly string[]) {
   const tokens = lenientTokens(table, words);

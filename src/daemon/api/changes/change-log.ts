@@ -17,7 +17,8 @@ const KEY_PATHS = ["/swarm", "/swarm/unlockkey", "/weft/backup"];
 /** Portainer polls `/swarm`. A client's same read has one line in this time. */
 const REPEAT_MS = 10 * 60_000;
 /** Frequent POST requests that only continue an operation. */
-const CONTINUATION = /^POST \/((containers|exec)\/[^/]+\/(resize|wait)|weft\/volumes\/moves\/\w+)$/;
+const CONTINUATION =
+  /^POST \/((containers|exec)\/[^/]+\/(resize|wait)|weft\/volumes\/moves\/\w+|weft\/runs\/\w+\/\w+)$/;
 /** A POST request that changes nothing. */
 const PLAN = /^\/weft\/stacks\/[^/]+\/plan$/;
 /** The parameters that name an object or an action. Others, such as a build's arguments, can hold passwords. */

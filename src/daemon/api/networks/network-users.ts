@@ -36,9 +36,9 @@ export function networkUsers(snapshot: Snapshot): (network: Network) => string |
 }
 
 /** Tasks without a service are about to end. `docker stack rm` removes the networks without waiting for them. */
-function isInUse({ desiredState, status, serviceID }: Task, snapshot: Snapshot): boolean {
+function isInUse({ desiredState, status, serviceID, oneOff }: Task, snapshot: Snapshot): boolean {
   return (
-    snapshot.get("service", serviceID) !== undefined &&
+    (oneOff ?? snapshot.get("service", serviceID)) !== undefined &&
     !isTaskStateAtLeast(desiredState, "complete") &&
     !isTaskStateAtLeast(status.state, "complete")
   );

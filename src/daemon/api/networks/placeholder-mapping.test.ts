@@ -239,7 +239,8 @@ describe("a task's container in the ingress network", () => {
     }
     const ports = [makePort({ publishMode: "host" })];
     const endpoint = { spec: { mode: "vip" as const, ports }, ports, virtualIPs: [] };
-    api.backend.tasks.set("t1", { task: makeTask({ endpoint }) });
+    const task = makeTask({ endpoint });
+    api.backend.tasks.set("t1", { task, status: task.status });
     for (const container of await shown({ ingress, lan })) {
       assert.deepEqual(networksOf(container), ["lan"]);
     }

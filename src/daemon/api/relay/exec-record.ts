@@ -13,7 +13,11 @@ export function programOf(body: Buffer): string {
   // Go reads keys without case, and the last one counts.
   const fields = Object.entries(recordOf(jsonOf({ body })));
   const [program] = [fields.findLast(([key]) => key.toLowerCase() === "cmd")?.[1]].flat();
-  // By mistake, the first word may be a whole command line or an assignment.
+  return programName(program);
+}
+
+/** By mistake, a command's first word may be a whole command line or an assignment. */
+export function programName(program: unknown): string {
   const [name = ""] = typeof program === "string" ? program.split(/[\s=]/, 1) : [];
   return name.slice(0, PROGRAM_LENGTH_MAX);
 }

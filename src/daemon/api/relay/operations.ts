@@ -12,6 +12,10 @@ const ROUTER = new Router([
   { method: "GET", path: "/containers/:id/archive" },
   { method: "PUT", path: "/containers/:id/archive" },
   { method: "POST", path: "/containers/:id/exec" },
+  { method: "POST", path: "/containers/:id/attach", isForOneOffs: true },
+  { method: "POST", path: "/containers/:id/resize", isForOneOffs: true },
+  { method: "POST", path: "/containers/:id/kill", isForOneOffs: true },
+  { method: "POST", path: "/containers/:id/wait", isForOneOffs: true },
   { method: "POST", path: "/exec/:id/start" },
   { method: "POST", path: "/exec/:id/resize" },
   { method: "GET", path: "/exec/:id/json" },
@@ -23,6 +27,8 @@ export interface Operation {
   /** The client's name for the container or the exec. */
   readonly id: string;
   readonly isOfExec: boolean;
+  /** Only a task of `weft run` allows it. */
+  readonly isForOneOffs: boolean;
   readonly version: string | undefined;
   /** With its question mark, or empty. */
   readonly query: string;
@@ -41,9 +47,15 @@ export function operationOf({
     path,
     id: match.params["id"] ?? "",
     isOfExec: path.startsWith("/exec/"),
+    isForOneOffs: "isForOneOffs" in match.route,
     version,
     query,
   };
+}
+
+/** Whether its connection is upgraded, and then has a program's input and output. */
+export function isStream(operation: Operation | undefined): operation is Operation {
+  return operation?.path === "/exec/:id/start" || operation?.path === "/containers/:id/attach";
 }
 
 export function urlOf({ path, id, version, query }: Operation): string {

@@ -21,7 +21,7 @@ import { describeTask } from "../services/tasks.ts";
 import { refuseCopyOfEnded } from "./ended-copies.ts";
 import { clientOf, programOf } from "./exec-record.ts";
 import { isLocalContainer, namesakeOf, refuseNameAsID } from "./local-names.ts";
-import { type Operation, operationOf, urlOf } from "./operations.ts";
+import { isStream, type Operation, operationOf, urlOf } from "./operations.ts";
 import { askOver, forwardOver, spliceOver, type TaskAnswer } from "./task-client.ts";
 import { lookUp, type Named, readyTasks } from "./task-lookup.ts";
 
@@ -44,7 +44,7 @@ export class TaskRelay {
   readonly #context: ApiContext;
   /** The task that each service's name stands for while it is ready, so that all calls of a command reach it. */
   readonly #chosen = new Map<string, string>();
-  /** The errors of execs whose connection broke, by ID. The Engine would report them as running, with exit code 0. */
+  /** The errors of execs and one-off tasks whose stream broke, by ID. The Engine would report an exit code of 0. */
   readonly #broken = new Map<string, Error>();
   /** Differs after a restart of the daemon, which cuts all execs and forgets `#broken`. */
   readonly #run = newID().slice(0, MARK_LENGTH);
@@ -63,8 +63,7 @@ export class TaskRelay {
     try {
       if (operation !== undefined && snapshot !== undefined) {
         const exchange = { request, response, operation, snapshot };
-        if (await (operation.isOfExec ? this.#forExec(exchange) : this.#forContainer(exchange)))
-          return true;
+        if (await this.#relay(exchange)) return true;
       }
       if (snapshot !== undefined) await refuseNameAsID(engine, snapshot, request.url ?? "");
       if (operation !== undefined) await refuseCopyOfEnded(engine, request, operation);
@@ -78,13 +77,14 @@ export class TaskRelay {
   /** The same for an upgraded connection. */
   splice(request: IncomingMessage, client: Duplex, head: Buffer): boolean {
     const operation = operationOf(request);
-    if (operation?.path !== "/exec/:id/start" || !this.#context.backend.manager()) return false;
-    const exec = relayedExec(operation);
-    if (exec === undefined) return false;
+    const snapshot = this.#context.backend.manager()?.store.view();
+    if (!isStream(operation) || snapshot === undefined) return false;
+    const target = operation.isOfExec ? relayedExec(operation) : oneOffIn(snapshot, operation);
+    if (target === undefined) return false;
     this.#upgraded.add(client);
     client.on("error", () => {}).once("close", () => this.#upgraded.delete(client));
     try {
-      spliceOver(this.#reachExec(operation, exec.taskID), { request, client, head }, exec.url);
+      spliceOver(this.#reach(operation, target.taskID), { request, client, head }, target.url);
     } catch (error) {
       client.end(errorHead(error)).resume();
     }
@@ -93,6 +93,20 @@ export class TaskRelay {
 
   stop(): void {
     for (const client of this.#upgraded) client.destroy();
+  }
+
+  #relay(exchange: Exchange): Promise<boolean> {
+    if (exchange.operation.isForOneOffs) return this.#forOneOff(exchange);
+    return exchange.operation.isOfExec ? this.#forExec(exchange) : this.#forContainer(exchange);
+  }
+
+  async #forOneOff({ request, response, operation, snapshot }: Exchange): Promise<boolean> {
+    const broken = this.#broken.get(operation.id);
+    if (broken !== undefined) throw new UnavailableError(broken.message);
+    const target = oneOffIn(snapshot, operation);
+    if (target === undefined) return false;
+    await forwardOver(this.#reach(operation, target.taskID), request, response, target.url);
+    return true;
   }
 
   async #forExec({ request, response, operation }: Exchange): Promise<boolean> {
@@ -107,7 +121,7 @@ export class TaskRelay {
         `${broken}. The command may still run, and its input or output may be incomplete`,
       );
     }
-    await forwardOver(this.#reachExec(operation, exec.taskID), request, response, exec.url);
+    await forwardOver(this.#reach(operation, exec.taskID), request, response, exec.url);
     return true;
   }
 
@@ -115,13 +129,13 @@ export class TaskRelay {
     return this.#context.backend.status().nodeID.slice(0, MARK_LENGTH);
   }
 
-  #reachExec({ path, id }: Operation, taskID: string): Duplex {
+  #reach(operation: Operation, taskID: string): Duplex {
     const connection = this.#context.backend.reachTask(taskID);
-    if (path !== "/exec/:id/start") return connection;
+    if (!isStream(operation)) return connection;
     return connection.once("error", (error) => {
       const [oldest = ""] = this.#broken.keys();
       if (this.#broken.size >= BROKEN_MAX) this.#broken.delete(oldest);
-      this.#broken.set(id, error);
+      this.#broken.set(operation.id, error);
     });
   }
 
@@ -215,6 +229,12 @@ export class TaskRelay {
       throw new NotFoundError(`No such container: ${id} (${messageOf(error)})`, { cause: error });
     }
   }
+}
+
+/** Undefined unless the client has named a task of `weft run` by its ID. */
+function oneOffIn(snapshot: Snapshot, operation: Operation) {
+  const task = snapshot.get("task", operation.id);
+  return task?.oneOff && { taskID: task.id, url: urlOf(operation) };
 }
 
 /** Undefined for an exec of the local Engine, whose ID has no dot. */

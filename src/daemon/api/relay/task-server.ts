@@ -13,7 +13,7 @@ import { inspectContainer } from "../networks/containers.ts";
 import { type ApiContext, passOn } from "../request/call.ts";
 import { MAX_HEADER_BYTES, sendError, sendJson } from "../request/http.ts";
 import { refuseCopyOfEnded } from "./ended-copies.ts";
-import { type Operation, operationOf, urlOf } from "./operations.ts";
+import { isStream, type Operation, operationOf, urlOf } from "./operations.ts";
 import { taskVolumes } from "./task-volumes.ts";
 
 export class TaskServer {
@@ -36,7 +36,7 @@ export class TaskServer {
     createServer({
       maxHeaderSize: MAX_HEADER_BYTES,
       requestTimeout: 0,
-      shouldUpgradeCallback: (request) => operationOf(request)?.path === "/exec/:id/start",
+      shouldUpgradeCallback: (request) => isStream(operationOf(request)),
     })
       .on("request", answer)
       .on("checkContinue", answer)
@@ -79,12 +79,21 @@ export class TaskServer {
   /** The operation for this node's Engine. The client has agreed on its version with another Engine. */
   async #allowed(request: IncomingMessage, containerID: string): Promise<Operation> {
     const asked = operationOf(request);
-    if (asked === undefined) throw new ForbiddenError("this request is not relayed to tasks");
+    if (asked === undefined || (asked.isForOneOffs && !this.#isOneOff(containerID)))
+      throw new ForbiddenError("this request is not relayed to tasks");
     const engine = await this.#engineVersion.current();
     const version = asked.version && engine ? nearestVersion(asked.version, engine) : asked.version;
     if (!asked.isOfExec) return { ...asked, version, id: containerID };
     if ((await this.#containerOfExec(asked.id)) === containerID) return { ...asked, version };
     throw new NotFoundError(`No such exec instance: ${asked.id}`);
+  }
+
+  #isOneOff(containerID: string): boolean {
+    const tasks = this.#context.backend.member()?.agent.facts.now.tasks.values() ?? [];
+    return [...tasks].some(
+      ({ task, status }) =>
+        task.oneOff !== undefined && status.containerStatus?.containerID === containerID,
+    );
   }
 
   async #containerOfExec(execID: string): Promise<unknown> {

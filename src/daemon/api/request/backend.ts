@@ -4,6 +4,7 @@ import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
 import type { MetricFamily } from "../../../base/metrics/metrics.ts";
 import type { RootChange, RotationPlan } from "../../../manager/ca/root-rotation.ts";
+import type { OneOffs } from "../../../manager/one-offs/one-offs.ts";
 import type { Store } from "../../../manager/store/store.ts";
 import type { ManagerWarning } from "../../../shared/cluster/nodes/manager-warning.ts";
 import type {
@@ -129,6 +130,8 @@ export interface ManagerBackend {
     subscription: LogSubscription,
     signal: AbortSignal,
   ): AsyncIterable<readonly TaskLogMessage[]>;
+  /** The tasks of `weft run`. */
+  readonly oneOffs: () => OneOffs;
   /** Rejects if this host has no plugin of this name that provides secrets. */
   checkSecretDriver(name: string): Promise<void>;
   /** Networks that this host has routes to at the moment. */
@@ -204,7 +207,7 @@ export interface AttachmentsBackend {
 export interface MemberFacts {
   readonly mesh: Mesh | undefined;
   /** This node's tasks, by ID. */
-  readonly tasks: ReadonlyMap<string, { readonly task: Task }>;
+  readonly tasks: ReadonlyMap<string, { readonly task: Task; readonly status: Task["status"] }>;
   /** Their host-mode ports, including those that Weft chose. */
   readonly claims: ReadonlyMap<
     string,

@@ -71,6 +71,8 @@ function candidatesOf(
 
 function isListed(task: Task, filters: Filters, snapshot: Snapshot): boolean {
   return (
+    // Clients look up the service of each task, and one of `weft run` has none.
+    task.oneOff === undefined &&
     !isLeftover(task, snapshot) &&
     filters.prefix("id", [task.id]) &&
     filters.prefix("name", [taskName(task)]) &&

@@ -147,6 +147,9 @@ export class FakeBackend implements NodeBackend {
       checkSecretDriver: (name) => this.plugins.find(name, "").then(() => {}),
       rotateJoinToken: (role) => this.#record(`rotate ${role}`),
       logs: (subscription) => this.#logs(subscription),
+      oneOffs: () => {
+        throw new NotImplementedError("this fake runs no tasks");
+      },
       hostRoutes: () => [],
       surveyUsage: async () => new Map(),
       surveyMesh: async () => ({ mesh: this.mesh, kernels: new Map() }),
@@ -179,7 +182,7 @@ export class FakeBackend implements NodeBackend {
   }
 
   readonly claims = new Map<string, { ports: readonly PortConfig[]; granted: boolean }>();
-  readonly tasks = new Map<string, { task: Task }>();
+  readonly tasks = new Map<string, { task: Task; status: Task["status"] }>();
   /** Tests set it. */
   own: OwnKernel | undefined;
 

@@ -139,6 +139,8 @@ function hasBegun({ status }: Task, state: EndpointState): boolean {
 
 /** The container's own name for itself: its hostname, or the beginning of its ID. */
 function namesOf(task: Task, { id: nodeID, description }: Node): readonly string[] {
+  // A task of `weft run` has its service's hostname, and must not get the clients of that name.
+  if (task.oneOff !== undefined) return [];
   // Filled in as on the task's node. Empty if that fails, because the task then fails as well.
   const hostname = description && expandHostname(task, { nodeID, ...description });
   const containerID = task.status.containerStatus?.containerID;

@@ -7,6 +7,7 @@ import {
   type Secret,
   type Task,
 } from "../../../shared/cluster/objects.ts";
+import { asReplica } from "../../../shared/cluster/tasks/one-off.ts";
 import { taskName } from "../../../shared/cluster/tasks/task-names.ts";
 import { decoder, object, text } from "../../../shared/docker/fields.ts";
 import type { Plugins } from "../../../shared/plugins/plugins.ts";
@@ -47,9 +48,9 @@ function requestFor({ spec: secret }: Secret, task: Task) {
     SecretName: secret.name,
     SecretLabels: secret.labels,
     ServiceHostname: containerSpec.hostname,
-    ServiceID: task.serviceID,
-    ServiceName: task.serviceAnnotations.name,
-    ServiceLabels: task.serviceAnnotations.labels,
+    ServiceID: asReplica(task).serviceID,
+    ServiceName: asReplica(task).serviceAnnotations.name,
+    ServiceLabels: asReplica(task).serviceAnnotations.labels,
     TaskID: task.id,
     TaskName: taskName(task),
     TaskImage: containerSpec.image,

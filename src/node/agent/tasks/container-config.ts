@@ -115,6 +115,8 @@ export function containerConfigOf(
       groups: spec.groups,
       tty: spec.tty,
       openStdin: spec.openStdin,
+      stdinOnce: task.oneOff && true,
+      terminal: task.oneOff?.terminal,
       readOnly: spec.readOnly,
       init: spec.init,
       stopSignal: spec.stopSignal,

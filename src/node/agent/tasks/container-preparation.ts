@@ -12,7 +12,7 @@ import { TaskImage, type TaskImageComponents, type TaskImageEvents } from "../im
 import type { NodeVolumes } from "../node-volumes.ts";
 import { containerConfigOf } from "./container-config.ts";
 import type { TaskFiles } from "./task-files.ts";
-import { requireSoleWriter } from "./volume-checks.ts";
+import { requireEndOfRestores, requireSoleWriter } from "./volume-checks.ts";
 
 export interface ContainerPreparationComponents extends TaskImageComponents {
   readonly facts: FactReader;
@@ -58,6 +58,10 @@ export class ContainerPreparation {
   /** Resolves with the mounts of the task's secrets and configs. */
   async provideFiles(task: Task): Promise<readonly Mount[]> {
     return await this.#components.files.provide(task, this.#node());
+  }
+
+  requireEndOfRestores(task: Task): void {
+    requireEndOfRestores(task, this.#components.facts.now.tasks.values(), () => this.#node());
   }
 
   /** This node, as templates in a spec refer to it. */

@@ -147,6 +147,7 @@ export class TaskContainer {
   async #requireVolumes(): Promise<void> {
     const { task } = this.#machine;
     const { requiredVolumes, requiredFiles, requiredShares, requiredBinds } = task;
+    this.#preparation.requireEndOfRestores(task);
     if ((requiredVolumes ?? requiredFiles ?? requiredShares ?? requiredBinds) === undefined) return;
     this.#watches.wait.begin("container");
     await requireVolumes(this.#engine, task);
@@ -165,7 +166,9 @@ export class TaskContainer {
     const claimed = await ports.claim(this.#machine.task, this.#status.now.portStatus?.ports ?? []);
     // Stored before the start, so that a daemon that crashes in between finds the same ports again.
     if (claimed.length > 0) this.#status.setPorts(claimed);
-    if (!this.#machine.mustStop) await this.#components.copies.record(this.#machine.task);
+    // The files that a task of `weft run` leaves count as a user's, so they can replace lost ones.
+    if (!this.#machine.mustStop && this.#machine.task.oneOff === undefined)
+      await this.#components.copies.record(this.#machine.task);
     if (this.#machine.mustStop) return;
     this.#watches.noteStart();
     this.#watches.wait.begin("start");

@@ -1,10 +1,15 @@
 /** Compares a task's named volumes with those of the Engine, which creates a missing one and ignores changed options. */
 
 import { UnavailableError } from "../../../base/errors.ts";
-import type { Mount, Task } from "../../../shared/cluster/objects.ts";
+import { isTerminal, type Mount, type Task } from "../../../shared/cluster/objects.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
 import { stackOf } from "../../../shared/cluster/services/start-order.ts";
-import { writtenVolumesOf } from "../../../shared/cluster/volumes/local-volumes.ts";
+import type { TemplateNode } from "../../../shared/cluster/tasks/template.ts";
+import { nounOf } from "../../../shared/cluster/volumes/copy-records.ts";
+import {
+  directoryNameOf,
+  writtenVolumesOf,
+} from "../../../shared/cluster/volumes/local-volumes.ts";
 import { isSameProgram } from "../../../shared/cluster/volumes/twin-tasks.ts";
 import type { Engine } from "../../engine/engine.ts";
 import type { LocalTask } from "../facts.ts";
@@ -35,6 +40,23 @@ export function requireSoleWriter(
       throw new UnavailableError(
         `a stopping task of ${other.serviceAnnotations.name} still writes to volume ${volume}`,
       );
+  }
+}
+
+/** A task that waits for lost files would otherwise start with the first one that `weft run` restores. */
+export function requireEndOfRestores(
+  task: Task,
+  others: Iterable<Pick<LocalTask, "task" | "status">>,
+  node: () => TemplateNode,
+): void {
+  const { mounts } = task.spec.containerSpec;
+  if (mounts === undefined || task.oneOff !== undefined) return;
+  for (const { task: other, status } of others) {
+    const restored = isTerminal(status.state) ? [] : (other.oneOff?.restores ?? []);
+    const name = restored.find((each) =>
+      mounts.some((mount) => directoryNameOf(task, node(), mount) === each),
+    );
+    if (name !== undefined) throw new UnavailableError(`weft run is restoring ${nounOf(name)}`);
   }
 }
 

@@ -37,6 +37,7 @@ export function createBody(config: ContainerConfig, host: CreatingHost = {}): Js
     User: config.user,
     Tty: config.tty,
     OpenStdin: config.openStdin,
+    StdinOnce: config.stdinOnce,
     StopSignal: config.stopSignal,
     // For a stop by hand, and for a container whose task the node does not know.
     StopTimeout: Math.ceil(config.stopGraceMs / 1000),
@@ -97,6 +98,7 @@ function hostConfigOf(config: ContainerConfig, host: CreatingHost): Json {
     RestartPolicy: { Name: "no" },
     NetworkMode: config.hostNetwork === true ? "host" : config.networks?.[0]?.name,
     Isolation: "default",
+    ConsoleSize: config.terminal && [config.terminal.rows, config.terminal.columns],
     PortBindings: {},
     GroupAdd: config.groups,
     ReadonlyRootfs: config.readOnly,

@@ -4,6 +4,9 @@ export const COPY_RECORDS = "copy-records";
 /** The node holds a task whose `requiredFiles` are empty. One of 0.7.0 does not. */
 export const FILE_CHECKS = "file-checks";
 
+/** The node runs the tasks of `weft run`. One of 0.8.0 does not. */
+export const ONE_OFF_TASKS = "one-off-tasks";
+
 /** The features that a node lists in its description. Every node has the first three, but managers of earlier releases ask for them. */
 export const NODE_FEATURES: readonly string[] = [
   "volume-policy",
@@ -11,4 +14,5 @@ export const NODE_FEATURES: readonly string[] = [
   "encryption-setting",
   COPY_RECORDS,
   FILE_CHECKS,
+  ONE_OFF_TASKS,
 ];

@@ -156,6 +156,13 @@ export interface AwaitedPorts {
   readonly isOverdue?: true;
 }
 
+/** The service that a task of `weft run` imitates. The task's own `serviceID` is that of no service. */
+export interface OneOff extends Pick<Task, "serviceID" | "serviceAnnotations" | "slot"> {
+  /** The volumes and bound paths that have lost their files on its node. Their other tasks wait until this one ends. */
+  readonly restores?: readonly string[];
+  readonly terminal?: { readonly rows: number; readonly columns: number };
+}
+
 export interface Task extends ObjectMeta {
   readonly id: TaskID;
   readonly serviceID: ServiceID;
@@ -175,6 +182,8 @@ export interface Task extends ObjectMeta {
   readonly jobIteration?: number;
   /** The service's name and labels when the task was created, so that a task can be shown without its service. */
   readonly serviceAnnotations: { readonly name: string; readonly labels: Labels };
+  /** Set on a task of `weft run`. The leader's `OneOffs` then takes the orchestrator's part. */
+  readonly oneOff?: OneOff;
   /** Written by the orchestrator. */
   readonly desiredState: TaskState;
   /** Written by the orchestrator. */

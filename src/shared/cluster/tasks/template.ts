@@ -6,6 +6,7 @@ import { quote } from "../go-template/format.ts";
 import { runTemplate, type TemplateInit } from "../go-template/template.ts";
 import { type GoStruct, TemplateError, type Value } from "../go-template/values.ts";
 import type { ContainerSpec, Labels, Mount, NodeDescription, Task } from "../objects.ts";
+import { asReplica } from "./one-off.ts";
 import { taskName } from "./task-names.ts";
 
 /** A task's node, as templates name it. */
@@ -55,7 +56,7 @@ export function checkTemplates(spec: ContainerSpec, labels: Labels): void {
 
 /** The data that templates can read for a task. `type` is its name in Go, which errors contain. */
 export function templateData(type: string, task: Task, node: TemplateNode): GoStruct {
-  const { id, serviceID, serviceAnnotations, slot } = task;
+  const { id, serviceID, serviceAnnotations, slot } = asReplica(task);
   return dataOf(type, {
     service: [serviceID, serviceAnnotations.name],
     labels: serviceAnnotations.labels,

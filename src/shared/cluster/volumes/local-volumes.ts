@@ -96,7 +96,7 @@ export function writtenVolumesOf(task: Task): readonly string[] {
 
 /** The written volumes and bound paths that outlive the task and are no cache, by their names on this node. */
 export function recordedVolumesOf(task: Task, node: TemplateNode): readonly string[] {
-  if (!followsVolumes(task.serviceAnnotations.labels)) return [];
+  if (task.oneOff !== undefined || !followsVolumes(task.serviceAnnotations.labels)) return [];
   const names = (task.spec?.containerSpec?.mounts ?? [])
     .filter((mount) => isWritable(mount) && isDirectory(mount))
     .flatMap((mount) => directoryNameOf(task, node, mount) ?? []);

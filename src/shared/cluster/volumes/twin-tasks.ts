@@ -47,6 +47,7 @@ export function mayChangeTwins(task: Task, old: Task): boolean {
 
 /** The mounts that both tasks write with the same command. */
 export function commonMountsOf(task: Task, other: Task): readonly Mount[] {
+  if (task.oneOff !== undefined || other.oneOff !== undefined) return [];
   return twinMountsOf(task.spec, other.spec).filter(
     (mount) => sourceOf(task, mount) === sourceOf(other, mount),
   );

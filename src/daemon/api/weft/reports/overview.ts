@@ -95,7 +95,7 @@ export function overviewOf(
     Services: services,
     Tasks: snapshot
       .list("task")
-      .filter(isShown)
+      .filter((task) => task.oneOff === undefined && isShown(task))
       .map((task) => taskOf(task, snapshot, isForWorker)),
     Traffic: Object.fromEntries(
       Array.from(kernels, ([nodeID, { traffic }]) => [

@@ -1,0 +1,94 @@
+/** `/weft/runs`: the tasks of `weft run`. Their input and output take the relay, as those of `docker exec` do. */
+import * as v from "valibot";
+import { defined } from "../../../../base/data/defined.ts";
+import { InvalidParameterError } from "../../../../base/errors.ts";
+import { nodeName } from "../../../../manager/causes/words.ts";
+import type { OneOffState } from "../../../../manager/one-offs/one-off-state.ts";
+import { checkTemplates } from "../../../../shared/cluster/tasks/template.ts";
+import { nounOf } from "../../../../shared/cluster/volumes/copy-records.ts";
+import { setChange } from "../../changes/changed-object.ts";
+import { jsonOf } from "../../engine/engine-proxy.ts";
+import { programName } from "../../relay/exec-record.ts";
+import { type Answer, type ApiCall, bodyOf, param } from "../../request/call.ts";
+import { requireLeader } from "../../request/manager.ts";
+import { findSuggestedService } from "../reports/why-scope.ts";
+import type { RunAnswer, RunStateAnswer } from "./run-answers.ts";
+
+/** The task is stored and sent to its node as one object. A longer script belongs on the standard input. */
+const REQUEST_BYTES_MAX = 256 * 1024;
+
+const side = v.pipe(v.number(), v.integer(), v.minValue(0), v.maxValue(0xffff));
+const runRequest = v.object({
+  Command: v.pipe(v.array(v.string()), v.nonEmpty()),
+  Entrypoint: v.optional(v.string()),
+  Env: v.optional(v.array(v.pipe(v.string(), v.regex(/^[^=]+=/)))),
+  User: v.optional(v.string()),
+  Terminal: v.optional(v.object({ Rows: side, Columns: side })),
+});
+export type RunRequest = v.InferOutput<typeof runRequest>;
+
+export async function postRun(call: ApiCall): Promise<Answer> {
+  const { store, oneOffs } = requireLeader(call.context);
+  const { id, spec } = findSuggestedService(store.view(), call.query.get("service") ?? "");
+  setChange(call.response, `service ${spec.name}`);
+  const { Command, Entrypoint, Env, User, Terminal } = requestIn(await bodyOf(call));
+  checkTemplates({ image: "", ...defined({ env: Env }) }, spec.labels);
+  const terminal = Terminal && { rows: Terminal.Rows, columns: Terminal.Columns };
+  const task = await oneOffs().create({
+    service: id,
+    command: Command,
+    ...defined({ entrypoint: Entrypoint, env: Env, user: User, terminal }),
+  });
+  const home = store.view().get("node", task.nodeID ?? "");
+  const node = home && nodeName(home);
+  const program = programName(Entrypoint || Command[0]);
+  call.context.log.info("run in a new task", { service: spec.name, task: task.id, node, program });
+  const Warnings = (task.oneOff?.restores ?? []).map(
+    (name) =>
+      `${nounOf(name)} has lost its files on ${node}. If this command puts any there, ${spec.name} continues with those`,
+  );
+  return { status: 200, body: { ID: task.id, Warnings } satisfies RunAnswer };
+}
+
+export async function getRun(call: ApiCall): Promise<Answer> {
+  const oneOffs = requireLeader(call.context).oneOffs();
+  const state = await oneOffs.stateOf(
+    param(call, "id"),
+    call.query.get("known") ?? "",
+    call.signal,
+  );
+  return { status: 200, body: encodeState(state) };
+}
+
+export async function postRunStart(call: ApiCall): Promise<Answer> {
+  await requireLeader(call.context).oneOffs().begin(param(call, "id"));
+  return { status: 200, body: {} };
+}
+
+export function postRunEnd(call: ApiCall): Answer {
+  requireLeader(call.context).oneOffs().end(param(call, "id"));
+  return { status: 200, body: {} };
+}
+
+function requestIn(body: Buffer): RunRequest {
+  if (body.length > REQUEST_BYTES_MAX)
+    throw new InvalidParameterError("the command is too long: send a script to its input instead");
+  const { success, output, issues } = v.safeParse(runRequest, jsonOf({ body }));
+  if (success) return output;
+  throw new InvalidParameterError(`invalid ${v.getDotPath(issues[0]) ?? "request"}`);
+}
+
+function encodeState(state: OneOffState): RunStateAnswer {
+  const State = state.kind;
+  switch (state.kind) {
+    case "preparing":
+      return { State, ...defined({ Message: state.wait }) };
+    case "prepared":
+    case "started":
+      return { State };
+    case "exited":
+      return { State, ExitCode: state.exitCode };
+    case "failed":
+      return { State, Message: state.error, ...defined({ ExitCode: state.exitCode }) };
+  }
+}

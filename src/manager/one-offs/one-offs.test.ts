@@ -1,0 +1,132 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { silentLogger } from "../../base/logger.ts";
+import { NODE_FEATURES } from "../../shared/cluster/nodes/node-features.ts";
+import type { ServiceSpec } from "../../shared/cluster/objects.ts";
+import { diagnoser } from "../causes/diagnosis.ts";
+import type { SimulatedCluster } from "../orchestrator/testing/simulated-cluster.ts";
+import { claims, database, deploy, STAY, scale } from "../orchestrator/testing/volume-clusters.ts";
+import { LEASE_MS, OneOffs } from "./one-offs.ts";
+
+const REQUEST = { service: "db", command: ["sh"] };
+const NEVER = new AbortController().signal;
+
+async function setFeatures(cluster: SimulatedCluster, id: string, features: readonly string[]) {
+  await cluster.store.update((tx) => {
+    const { description = assert.fail(), ...node } = tx.get("node", id) ?? assert.fail();
+    tx.put("node", { ...node, description: { ...description, features } });
+  });
+}
+
+/** `db` runs on n1, which is the fuller node. */
+async function setUp(spec: Partial<ServiceSpec> = {}, mounts?: []) {
+  const cluster = await database({ labels: STAY, ...spec }, mounts);
+  for (const id of ["n1", "n2"]) await setFeatures(cluster, id, NODE_FEATURES);
+  const lead = () => {
+    const leader = new OneOffs({ store: cluster.store, clock: cluster.clock, log: silentLogger });
+    leader.start();
+    return leader;
+  };
+  const oneOffs = lead();
+  return {
+    cluster,
+    oneOffs,
+    lead,
+    async started(request = REQUEST) {
+      const { id } = await oneOffs.create(request);
+      await cluster.settle();
+      assert.deepEqual(await oneOffs.stateOf(id, "", NEVER), { kind: "prepared" });
+      await oneOffs.begin(id);
+      return (await cluster.settle()).get("task", id) ?? assert.fail();
+    },
+    exists: async (id: string) => (await cluster.settle()).get("task", id) !== undefined,
+    async [Symbol.asyncDispose]() {
+      await oneOffs.stop();
+      await cluster[Symbol.asyncDispose]();
+    },
+  };
+}
+
+test("a one-off runs with the data, without ports, and changes nothing for its service", async () => {
+  const ports = [
+    { targetPort: 1, publishedPort: 1, protocol: "tcp", publishMode: "host" },
+  ] as const;
+  await using world = await setUp({ endpointSpec: { mode: "vip", ports } });
+  const { cluster } = world;
+  const [replicas, before] = [cluster.running("db"), claims(cluster)];
+  const task = await world.started();
+  assert.deepEqual([task.nodeID, task.status.state], ["n1", "running"]);
+  assert.deepEqual([task.endpoint?.ports, task.networksAttachments], [[], []]);
+  const snapshot = await cluster.endTask(task.id, "failed");
+  assert.deepEqual([cluster.running("db"), claims(cluster)], [replicas, before]);
+  assert.equal(snapshot.list("task").filter(({ oneOff }) => oneOff).length, 1);
+  assert.deepEqual(
+    diagnoser(snapshot, 0)(snapshot.get("service", "db") ?? assert.fail()).causes,
+    [],
+  );
+});
+
+test("a service without replicas has its one-off with its data, and grows beside it", async () => {
+  await using world = await setUp();
+  await scale(world.cluster, "db", 0);
+  assert.equal((await world.started({ service: "db", command: [] })).nodeID, "n1");
+  await scale(world.cluster, "db", 1);
+  assert.equal(world.cluster.spread("db"), "n1:1");
+});
+
+test("a replica without data joins the one-off that fills its volume", async () => {
+  await using world = await setUp();
+  const { cluster } = world;
+  const mounts = [{ type: "volume", source: "new", target: "/data" }] as const;
+  await deploy(cluster, "app", { mode: { replicated: { replicas: 0 } } }, mounts);
+  const { nodeID } = await world.started({ service: "app", command: ["sh"] });
+  const placement = { constraints: [`node.id==${nodeID}`] };
+  await cluster.createService({ id: "more", replicas: 10, task: { placement } });
+  await scale(cluster, "app", 1);
+  assert.equal(cluster.spread("app"), `${nodeID}:1`);
+});
+
+test("an old node is refused if it has the data, and is passed over otherwise", async () => {
+  await using world = await setUp();
+  await setFeatures(world.cluster, "n1", []);
+  await assert.rejects(world.oneOffs.create(REQUEST), /n1: it needs Weft 0\.9\.0 or later/);
+  await using stateless = await setUp({}, []);
+  await setFeatures(stateless.cluster, "n1", []);
+  assert.equal((await stateless.started()).nodeID, "n2");
+});
+
+test("a one-off lives while its client asks, and ends a minute after the last question", async () => {
+  await using world = await setUp();
+  const { id } = await world.started();
+  for (let round = 0; round < 3; round++) {
+    await world.cluster.advance(LEASE_MS - 1);
+    assert.deepEqual(await world.oneOffs.stateOf(id, "", NEVER), { kind: "started" });
+  }
+  await world.cluster.advance(LEASE_MS);
+  assert.equal(await world.exists(id), false);
+});
+
+test("a cut question ends the one-off at once", async () => {
+  await using world = await setUp();
+  const { id } = await world.started();
+  const client = new AbortController();
+  const question = world.oneOffs.stateOf(id, "started", client.signal);
+  client.abort();
+  await assert.rejects(question);
+  assert.equal(await world.exists(id), false);
+});
+
+test("the next leader ends the one-offs, and the last one their questions", async () => {
+  await using world = await setUp();
+  const { id } = await world.started();
+  const question = assert.rejects(
+    world.oneOffs.stateOf(id, "started", NEVER),
+    /leader has changed/,
+  );
+  await world.oneOffs.stop();
+  await question;
+  assert.equal(await world.exists(id), true);
+  const next = world.lead();
+  assert.equal(await world.exists(id), false);
+  await next.stop();
+});
