@@ -1,5 +1,6 @@
 /** Allocates a service's endpoint: its ports and, in vip mode, a virtual IP in each of its networks. */
 
+import { defined } from "../../base/data/defined.ts";
 import { isOnHostNetwork } from "../../shared/cluster/networks/predefined-networks.ts";
 import type {
   Endpoint,
@@ -20,7 +21,8 @@ import { isIngress } from "./usage.ts";
 
 export type EndpointResult =
   | { readonly kind: "endpoint"; readonly endpoint: Endpoint }
-  | { readonly kind: "refused"; readonly reason: string };
+  /** `remainder` replaces the service's endpoint until it gets the wanted one. */
+  | { readonly kind: "refused"; readonly reason: string; readonly remainder?: Endpoint };
 
 export const NO_INGRESS_NETWORK =
   "service needs ingress network, but no ingress network is present";
@@ -58,7 +60,8 @@ export function allocateEndpoint(
     virtualIPs.push(...given);
   }
   const allocated = ports.allocate(service);
-  if (allocated.kind === "refused") return allocated;
+  if (allocated.kind === "refused")
+    return { ...allocated, ...defined({ remainder: ports.withoutPassedPorts(service) }) };
   const spec = endpointSpecOf(service);
   const given = needsIngress(service) ? allocated.ports : [];
   const targets = targetsOfRoutes(httpRoutesOf(service.spec));

@@ -58,11 +58,10 @@ export function planAllocation(
   const { tasks: published, unfinishedServices } = planPublishedLater(snapshot, endpoints);
   const tasks = [...successors, ...allocated.tasks, ...published];
   const attachments = planAttachments(snapshot, pools);
-  const services = [...endpoints.values()].flatMap(({ service, result }) =>
-    result.kind === "endpoint" && result.endpoint !== service.endpoint
-      ? [{ ...service, endpoint: result.endpoint }]
-      : [],
-  );
+  const services = [...endpoints.values()].flatMap(({ service, result }) => {
+    const endpoint = result.kind === "endpoint" ? result.endpoint : result.remainder;
+    return endpoint === undefined || endpoint === service.endpoint ? [] : { ...service, endpoint };
+  });
   return {
     services,
     nodes,

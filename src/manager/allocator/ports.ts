@@ -5,6 +5,7 @@
 
 import { PORT_MAX } from "../../base/net/host-port.ts";
 import {
+  type Endpoint,
   PORT_PROTOCOLS,
   type PortConfig,
   type PortProtocol,
@@ -78,6 +79,24 @@ export class PortSpace {
       ports.push(given);
     }
     return { kind: "ports", ports };
+  }
+
+  /**
+   * The endpoint without the named ports that its spec has left to another service. Undefined if there are none. Two
+   * services that exchange their ports would otherwise wait for each other.
+   */
+  withoutPassedPorts({ spec, endpoint }: Service): Endpoint | undefined {
+    const wanted = new Set(spec.endpointSpec?.ports.map(keyOf));
+    const passed = new Set(
+      (endpoint?.spec.ports ?? [])
+        .filter((port) => isIngress(port) && port.publishedPort !== undefined)
+        .map(keyOf)
+        .filter((key) => !wanted.has(key) && this.#usage.isAvoided(key)),
+    );
+    if (endpoint === undefined || passed.size === 0) return undefined;
+    const isKept = (port: PortConfig) => !passed.has(keyOf(port));
+    const kept = { ...endpoint.spec, ports: endpoint.spec.ports.filter(isKept) };
+    return { ...endpoint, spec: kept, ports: endpoint.ports.filter(isKept) };
   }
 
   #publishersOf(key: string): readonly Publisher[] {
