@@ -11,6 +11,8 @@ type Loaders = Readonly<Record<string, () => Promise<Command>>>;
 const GROUPS: Readonly<Record<string, Loaders>> = {
   "Daily work": {
     deploy: async () => (await import("./deploy.ts")).deployCommand,
+    releases: async () => (await import("./reports/releases.ts")).releasesCommand,
+    rollback: async () => (await import("./rollback.ts")).rollbackCommand,
     why: async () => (await import("./reports/why.ts")).whyCommand,
     logs: async () => (await import("./logs/logs.ts")).logsCommand,
     run: async () => (await import("./run/run.ts")).runCommand,

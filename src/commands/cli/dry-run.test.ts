@@ -82,6 +82,6 @@ test("each action of each command with --dry-run is tried", async () => {
     });
   const tried = [...READING, ...REFUSED].map((line) => /^\w+( [a-z]+)?/.exec(line)?.[0]);
   // `weft setup` asks no daemon. set-up-cluster.test.ts has its dry run.
-  // `weft deploy` posts its question. test/e2e/slow/deploy-cases.ts has its dry run.
-  assert.deepEqual(new Set(actions), new Set([...tried, "setup", "deploy"]));
+  // `weft deploy` and `weft rollback` post their questions. test/e2e/slow/deploy-cases.ts has their dry runs.
+  assert.deepEqual(new Set(actions), new Set([...tried, "setup", "deploy", "rollback"]));
 });

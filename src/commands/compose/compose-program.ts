@@ -118,6 +118,13 @@ export async function readAsTyped(
   return (await readProject(program, moved, input, init)).project;
 }
 
+/** The files that the user has named, or else the one that Compose finds. */
+export function projectFiles(options: ComposeOptions): readonly string[] {
+  if (namedFiles(options).length > 0) return namedFiles(options);
+  const candidates = DEFAULT_FILES.map((name) => join(projectDirectory(options), name));
+  return candidates.filter((path) => existsSync(path)).slice(0, 1);
+}
+
 function namedFiles({ file }: ComposeOptions): readonly string[] {
   const { COMPOSE_FILE: files, COMPOSE_PATH_SEPARATOR: separator } = process.env;
   return file.length > 0 || !files ? file : files.split(separator || delimiter);

@@ -4,14 +4,15 @@ import { it, type TestContext } from "node:test";
 import { ask, startFakeEngineApi } from "../../daemon/api/testing/fake-engine-api.ts";
 import { startCliProxy, type Writes } from "./cli-proxy.ts";
 
-async function stage(t: TestContext, heldBack?: Writes) {
+async function stage(t: TestContext) {
+  const writes: Writes = { networks: [], secrets: [], configs: [], services: [], logins: {} };
   const daemon = await startFakeEngineApi();
   const socketPath = join(daemon.directory, "cli.sock");
   const daemonSocketPath = daemon.host.slice("unix://".length);
   const proxy = await startCliProxy({
     socketPath,
     daemonSocketPath,
-    heldBack,
+    heldBack: writes,
     needsLogin: (name) => name !== "built",
   });
   t.after(async () => {
@@ -24,12 +25,11 @@ async function stage(t: TestContext, heldBack?: Writes) {
       ...(body && { body: JSON.stringify(body) }),
       headers: { "X-Registry-Auth": Buffer.from(JSON.stringify(login)).toString("base64url") },
     });
-  return { daemon, send };
+  return { daemon, send, writes };
 }
 
 it("a rehearsal passes only reads, and lists the secrets that it has held back", async (t) => {
-  const writes: Writes = { networks: [], secrets: [], configs: [], services: [] };
-  const { daemon, send } = await stage(t, writes);
+  const { daemon, send, writes } = await stage(t);
   daemon.answers.set("GET /v1.41/secrets?filters=x", [200, "[]"]);
   await send("POST", "/v1.41/secrets/create", { Name: "key" });
   await send("POST", "/v1.41/services/abc/update?version=1", { Name: "web" });
@@ -43,15 +43,18 @@ it("a rehearsal passes only reads, and lists the secrets that it has held back",
   );
 });
 
-it("the cluster gets no empty login, and none for a built image", async (t) => {
+it("a rehearsal shows the CLI no network, so that it sends those that exist too", async (t) => {
   const { daemon, send } = await stage(t);
+  daemon.answers.set("GET /v1.41/networks?filters=x", [200, '[{"Name":"shop_default"}]']);
+  assert.deepEqual((await send("GET", "/v1.41/networks?filters=x")).json, []);
+});
+
+it("the cluster gets no empty login, and none for a built image", async (t) => {
+  const { send, writes } = await stage(t);
   const login = { username: "ada", password: "x" };
-  await send("POST", "/services/create", { Name: "pulled" }, login);
-  await send("POST", "/services/create", { Name: "pulled" }, { identitytoken: "x" });
-  await send("POST", "/services/create", { Name: "pulled" }, { serveraddress: "registry.test" });
+  await send("POST", "/services/create", { Name: "password" }, login);
+  await send("POST", "/services/create", { Name: "token" }, { identitytoken: "x" });
+  await send("POST", "/services/create", { Name: "empty" }, { serveraddress: "registry.test" });
   await send("POST", "/services/create", { Name: "built" }, login);
-  assert.deepEqual(
-    daemon.seen.map(({ headers }) => "x-registry-auth" in headers),
-    [true, true, false, false],
-  );
+  assert.deepEqual(Object.keys(writes.logins), ["password", "token"]);
 });

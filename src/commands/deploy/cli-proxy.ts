@@ -1,4 +1,4 @@
-/** A socket between `docker stack deploy` and the daemon. It can hold back the CLI's writes, and so learn them. */
+/** A socket between `docker stack deploy` and the daemon. It holds back the CLI's writes, and so learns them. */
 import { once } from "node:events";
 import type { IncomingHttpHeaders, IncomingMessage, Server, ServerResponse } from "node:http";
 import { buffer, json } from "node:stream/consumers";
@@ -9,13 +9,18 @@ import { newID } from "../../base/ids.ts";
 import { createServer, request } from "../../base/net/node-http.ts";
 
 /** The bodies of the creations and updates, by the first part of their path. */
-export type Writes = Readonly<Record<"networks" | "secrets" | "configs" | "services", Json[]>>;
+export interface Writes extends Readonly<Record<Kind, Json[]>> {
+  /** By the service's name, the registry login that the CLI has sent with it. */
+  readonly logins: Record<string, string>;
+}
+
+type Kind = "networks" | "secrets" | "configs" | "services";
 
 export interface CliProxyInit {
   readonly socketPath: string;
   readonly daemonSocketPath: string;
-  /** Gets the writes instead of the daemon. Without it, they pass. */
-  readonly heldBack?: Writes | undefined;
+  /** Gets the writes instead of the daemon. */
+  readonly heldBack: Writes;
   /** Whether the nodes may have to pull this service's image. */
   readonly needsLogin: (service: string) => boolean;
 }
@@ -48,22 +53,29 @@ async function answer(
   const { method = "", url = "" } = incoming;
   const body = await buffer(incoming);
   const [, name, rest] = PATH.exec(url) ?? [];
-  const kind = name as keyof Writes | undefined;
-  const written =
-    kind !== undefined && method === "POST" ? recordOf(JSON.parse(body.toString())) : undefined;
-  const held = kind && init.heldBack?.[kind];
-  if (init.heldBack !== undefined && method !== "GET" && method !== "HEAD") {
-    if (held === undefined || written === undefined)
+  const kind = name as Kind | undefined;
+  const held = kind && init.heldBack[kind];
+  const { [LOGIN_HEADER]: login, ...others } = incoming.headers;
+  if (method !== "GET" && method !== "HEAD") {
+    if (held === undefined || method !== "POST")
       throw new InvalidParameterError(`a check cannot try ${method} ${url}`);
+    const written = recordOf(JSON.parse(body.toString()));
+    const service = String(written["Name"]);
     held.push(written);
+    // The CLI sends an empty login where the user has none. That would replace the one that a colleague has stored.
+    if (kind === "services" && hasCredentials(login) && init.needsLogin(service))
+      init.heldBack.logins[service] = String(login);
     const id = newID<string>();
     return reply(response, rest === "/create" ? 201 : 200, { ID: id, Id: id });
   }
-  const { [LOGIN_HEADER]: login, ...others } = incoming.headers;
-  // The CLI sends an empty login where the user has none. That would replace the one that a colleague has stored.
-  const isSent =
-    hasCredentials(login) && (written === undefined || init.needsLogin(String(written["Name"])));
-  const passed = await pass(init, incoming, isSent ? incoming.headers : others, body);
+  // The CLI skips a network that exists, and the plan has to compare it with the file.
+  if (kind === "networks" && rest === undefined) return reply(response, 200, []);
+  const passed = await pass(
+    init,
+    incoming,
+    hasCredentials(login) ? incoming.headers : others,
+    body,
+  );
   const isPayloadList = (kind === "secrets" || kind === "configs") && rest === undefined;
   if (held !== undefined && isPayloadList && passed.statusCode === 200) {
     // The CLI looks for the IDs of those that it has just created.

@@ -1,22 +1,59 @@
-/** The lines of `weft deploy`. Pure. */
+/** The lines of `weft deploy` and `weft rollback`. Pure. */
 import { plainText } from "../../base/text/plain-text.ts";
+import { command } from "../../base/text/shell-command.ts";
 import type { WhyService } from "../../daemon/api/weft/reports/why-answer.ts";
-import type { PlannedService, StackAddress } from "../../daemon/api/weft/stacks/stack-answers.ts";
+import type {
+  CommitAnswer,
+  FailureAnswer,
+  PlanAnswer,
+  PlannedService,
+  ReleaseAnswer,
+  StackAddress,
+} from "../../daemon/api/weft/stacks/stack-answers.ts";
 
 /** `unbuilt`: the services whose images a dry run has not built. */
 export function planLines(
-  services: readonly PlannedService[],
-  unbuilt: ReadonlySet<string>,
+  { Services, Others }: Pick<PlanAnswer, "Services" | "Others">,
+  unbuilt: ReadonlySet<string> = new Set(),
 ): readonly string[] {
-  return aligned(
-    services.map((service) => {
+  return aligned([
+    ...Services.map((service) => {
       const isOpen = unbuilt.has(service.Name) && service.Action !== "create";
-      return [
-        service.Name,
-        `${actionText(service)}${isOpen ? "; a build may change its image" : ""}`,
-      ];
+      const text = `${actionText(service)}${isOpen ? "; a build may change its image" : ""}`;
+      return [service.Name, text] as const;
     }),
-  );
+    ...Others.map((name) => [name, "change"] as const),
+  ]);
+}
+
+export function releaseLine({ Release, IsNew }: CommitAnswer): string {
+  return IsNew ? `Release ${Release}` : `Nothing has changed since release ${Release}.`;
+}
+
+const STAYS: Readonly<Record<FailureAnswer["Stayed"][number]["As"], string>> = {
+  database: "it is a database, and its present version may have converted its files",
+  job: "a job is neither repeated nor undone",
+  new: "it has no earlier version that has worked",
+  held: "weft.hold keeps it from starting until the next deploy",
+};
+
+/** `undo` is undefined if a later release has hidden what has become of this one. */
+export function failureLines(
+  { Number: number, Reason, Failure }: ReleaseAnswer,
+  undo: { readonly running: ReleaseAnswer | undefined; readonly isOver: boolean } | undefined,
+): readonly string[] {
+  const error = Failure?.Error === undefined ? "" : ` (${Failure.Error})`;
+  const first = plainText(`Release ${number} has failed: ${Reason}${error}.`);
+  if (Failure === undefined || undo === undefined) return [first];
+  const logs = `${command("weft", "logs", Failure.Service)} prints its output.`;
+  if (!Failure.IsUndone) return [first, `The release stays as it is. ${logs}`];
+  const target = undo.running ? `release ${undo.running.Number}` : "their earlier versions";
+  return [
+    first,
+    `The services ${undo.isOver ? "are back at" : "are returning to"} ${target}.`,
+    ...aligned(Failure.Stayed.map(({ Service, As }) => [Service, `stays: ${STAYS[As]}`])),
+    logs,
+  ];
 }
 
 /** The converter gives these settings other defaults than `docker stack deploy` does. */
@@ -43,8 +80,15 @@ function actionText({ Action, Fields = [] }: PlannedService): string {
       return "unchanged";
     case "run":
       return "unchanged job, runs again";
+    case "retry":
+      return "unchanged; ends its failed update";
     case "left":
       return "not in the file; --prune removes it";
+    case "inactive":
+      return "stays, because its profile is not active";
+    case "database":
+    case "job":
+      return `stays: ${STAYS[Action]}`;
   }
 }
 

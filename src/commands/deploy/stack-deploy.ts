@@ -1,4 +1,4 @@
-/** Runs `docker stack deploy`: first as a rehearsal that changes nothing, then for real. */
+/** Runs `docker stack deploy` as a rehearsal that changes nothing. Only Docker's CLI knows which specs it makes of a file. */
 import { join } from "node:path";
 import { runProgram } from "../../base/process/program.ts";
 import { dockerCliVersion } from "../compose/compose-program.ts";
@@ -28,6 +28,7 @@ export interface CliRun {
   readonly hasReadFiles: boolean;
   /** Its warnings and its error. */
   readonly messages: string;
+  readonly writes: Writes;
 }
 
 /** The CLI is ended after this time. It asks a registry for each image. */
@@ -39,28 +40,15 @@ const DIGEST_WARNING =
   /^image \S+ could not be accessed on a registry[^]*?versions of the image\.\n*/gm;
 
 export async function rehearse(
-  stack: Stack,
-  workplace: Workplace,
-): Promise<CliRun & { readonly writes: Writes }> {
-  const writes: Writes = { networks: [], secrets: [], configs: [], services: [] };
-  return { ...(await run(stack, workplace, [], writes)), writes };
-}
-
-export function deployStack(stack: Stack, workplace: Workplace, prunes: boolean): Promise<CliRun> {
-  return run(stack, workplace, prunes ? ["--prune"] : []);
-}
-
-async function run(
   { name, files, input, built }: Stack,
   { environment, directory, signal }: Workplace,
-  flags: readonly string[],
-  heldBack?: Writes,
 ): Promise<CliRun> {
+  const writes: Writes = { networks: [], secrets: [], configs: [], services: [], logins: {} };
   const socketPath = join(directory, "cli.sock");
   await using proxy = await startCliProxy({
     socketPath,
     daemonSocketPath: (environment["DOCKER_HOST"] ?? "").slice("unix://".length),
-    heldBack,
+    heldBack: writes,
     needsLogin: (service) => !built.has(service),
   });
   let hasReadFiles = false;
@@ -68,7 +56,7 @@ async function run(
     hasReadFiles ||= url.endsWith("/info");
   });
   const args = [
-    ...["stack", "deploy", "--with-registry-auth", ...flags],
+    ...["stack", "deploy", "--with-registry-auth"],
     ...((await dockerCliVersion(environment)) >= FIRST_CLI_WITH_DETACH ? ["--detach=true"] : []),
     ...files.map((file) => `--compose-file=${file}`),
     ...["--", name],
@@ -83,5 +71,6 @@ async function run(
     hasFailed: status !== 0,
     hasReadFiles,
     messages: stderr.replaceAll(DIGEST_WARNING, "").trim(),
+    writes,
   };
 }

@@ -11,6 +11,7 @@ import { formatStack } from "../compose/escapes.ts";
 import { formatFindings } from "../compose/finding-text.ts";
 import { type Build, builtImagesOf, withBuiltImages } from "./built-images.ts";
 import type { Writes } from "./cli-proxy.ts";
+import { servicesOfAllProfiles } from "./release-origin.ts";
 import { rehearse, type Stack, type Workplace } from "./stack-deploy.ts";
 
 export interface SourceInit {
@@ -31,6 +32,8 @@ export interface Source {
   /** Whether the files were read as a Compose project. */
   readonly isConverted: boolean;
   readonly build?: Build;
+  /** The services of all profiles, the inactive ones included, by their names in the cluster. */
+  readonly ofProfiles?: readonly string[];
 }
 
 /** In YAML, or in the JSON that `weft compose convert` prints. Editors on Windows begin a file with a byte order mark. */
@@ -142,6 +145,9 @@ async function readComposeProject(init: SourceInit & Pick<FilesInit, "compose">)
     stack,
     writes,
     isConverted: true,
+    ofProfiles: (await servicesOfAllProfiles(compose, options, input)).map(
+      (key) => `${name}_${key}`,
+    ),
     ...(images.length > 0 && { build: { compose, options, project: converted.project, images } }),
   };
 }

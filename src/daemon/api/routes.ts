@@ -79,7 +79,8 @@ import {
 } from "./weft/services/rebalance.ts";
 import { listReleases } from "./weft/stacks/release-list.ts";
 import { getStackAddresses } from "./weft/stacks/stack-addresses.ts";
-import { postStackPlan } from "./weft/stacks/stack-plan.ts";
+import { attachImages, postRelease, postStackPlan } from "./weft/stacks/stack-deploys.ts";
+import { postRollback, postRollbackPlan } from "./weft/stacks/stack-rollbacks.ts";
 import { tracePacket } from "./weft/trace/trace.ts";
 import { getVolumePolicy, postVolumePolicy } from "./weft/volumes/policy.ts";
 import {
@@ -240,6 +241,27 @@ export const API_ROUTES: readonly ApiRoute[] = [
     "/weft/stacks/:name/plan",
     postStackPlan,
     "tries the writes of a deploy without storing them, and lists their changes and refusals",
+  ),
+  {
+    ...change(
+      "POST",
+      "/weft/stacks/:name/releases",
+      postRelease,
+      "commits the writes of a deploy in one transaction, as a release of the stack",
+    ),
+    prepare: attachImages,
+  },
+  weft(
+    "POST",
+    "/weft/stacks/:name/rollback/plan",
+    postRollbackPlan,
+    "tries a rollback without storing it, and lists its changes and refusals",
+  ),
+  change(
+    "POST",
+    "/weft/stacks/:name/rollback",
+    postRollback,
+    "commits an earlier good release of a stack again, as a new one",
   ),
   weft("GET", "/weft/stacks/:name/releases", listReleases, "lists the kept releases of a stack"),
   weft(

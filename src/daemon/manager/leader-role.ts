@@ -17,6 +17,7 @@ import type { ReplicatedStore } from "../../manager/etcd/replicated-store.ts";
 import { OneOffs } from "../../manager/one-offs/one-offs.ts";
 import { startControlLoops } from "../../manager/orchestrator/control-loops.ts";
 import { Rebalancer } from "../../manager/rebalancer/rebalancer.ts";
+import { ReleaseKeeper } from "../../manager/releases/release-keeper.ts";
 import type { DriverStore } from "../../manager/store/driver-store.ts";
 import type { StoreKeys } from "../../manager/store/store-keys.ts";
 import { MoveReaper } from "../../manager/volume-moves/move-reaper.ts";
@@ -67,6 +68,7 @@ export class LeaderRole implements Startable {
   readonly #components: LeaderComponents;
   readonly #rebalancer: Rebalancer;
   readonly #autoscaler: Autoscaler;
+  readonly #releases: ReleaseKeeper;
   readonly #moveReaper: MoveReaper;
   readonly #volumes: VolumeController;
   readonly #orders: CertificateOrders;
@@ -104,6 +106,7 @@ export class LeaderRole implements Startable {
       log,
       survey: () => this.dispatcher.surveyUsage(),
     });
+    this.#releases = new ReleaseKeeper({ store, clock, log });
     this.#moveReaper = new MoveReaper({ store, clock, log });
     this.oneOffs = new OneOffs({ store, clock, log });
     this.#volumes = new VolumeController({ store, clock, log, plugins });
@@ -133,6 +136,7 @@ export class LeaderRole implements Startable {
     this.#volumes.start();
     this.#rebalancer.start();
     this.#autoscaler.start();
+    this.#releases.start();
     this.#moveReaper.start();
     this.#orders.start();
     // With several managers this waits for most of them, and the leader must not.
@@ -163,6 +167,7 @@ export class LeaderRole implements Startable {
       () => this.#orders.stop(),
       () => this.#autoscaler.stop(),
       () => this.#rebalancer.stop(),
+      () => this.#releases.stop(),
       () => this.#moveReaper.stop(),
       () => this.#volumes.stop(),
       () => this.rootRotator.stop(),

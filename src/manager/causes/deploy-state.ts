@@ -32,7 +32,7 @@ import { waitedMs } from "./tasks/task-waits.ts";
 export function deployStateOf(
   snapshot: Snapshot,
   service: Service,
-  { causes }: Diagnosis,
+  { causes }: Pick<Diagnosis, "causes">,
   nowMs: number,
 ): DeployState {
   const { updateStatus, jobStatus } = service;

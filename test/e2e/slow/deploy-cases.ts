@@ -164,18 +164,36 @@ export function deployCases(swarmOf: () => Swarm): void {
       const { code, stdout } = await run(
         "printf '#!/bin/sh\\necho no database; exit 3\\n' > work; weft deploy",
       );
-      assert.match(stdout, /notes_worker (is failing|has a warning)/);
+      assert.match(stdout, /notes_worker (is failing|has a warning)[^]*no database/);
+      assert.match(
+        stdout,
+        /Release 4 has failed: notes_worker: .*\nThe services are back at release 3/,
+      );
       assert.equal(code, 1);
+      assert.match(
+        await succeeds("weft releases notes"),
+        /\n4 .* failed, undone.*\n3 \* .* good\n/,
+      );
       const unread = await run("set -o pipefail; weft deploy --wait 1s | true");
       assert.match(unread.stderr, /Waiting:/);
       assert.notEqual(unread.code, 0);
     });
 
+    it("returns to an earlier release without the project", async () => {
+      const rollBack = (flag: string) => succeeds(`cd /; weft rollback notes 1 ${flag}`);
+      assert.match(await rollBack("--dry-run"), /back to release 1\n +notes_web +change .*configs/);
+      assert.equal(await page(), "second");
+      assert.match(await rollBack(""), /\nRelease 6\n[^]*notes_worker is healthy/);
+      assert.equal(await page(), "first");
+    });
+
     it("takes a stack file as Docker's CLI does, and prunes only when asked", async () => {
       await laptop.write("notes/stack.yml", `\uFEFF${STACK_FILE.replaceAll("\n", "\r\n")}`);
       await succeeds("docker stack deploy -c stack.yml notes", { cli: "debian" });
+      const refused = await run("weft deploy -f stack.yml --prune");
+      assert.match(refused.stderr, /it was last deployed from compose.yaml/);
       const deploy = (flag: string) =>
-        succeeds(`weft deploy -f stack.yml ${flag}`, { cli: "debian" });
+        succeeds(`weft deploy -f stack.yml --stack notes ${flag}`, { cli: "debian" });
       assert.match(
         await deploy("--dry-run"),
         /notes_slots +unchanged\n +notes_web +not in the file; --prune/,
@@ -186,7 +204,7 @@ export function deployCases(swarmOf: () => Swarm): void {
 
     it("converts a file with a version only for a key that Docker's CLI lacks", async () => {
       const dryRun = (keys: string, cli: "debian" | "newest") =>
-        run("weft deploy -f - --dry-run", { stdin: STACK_FILE + keys, cli });
+        run("weft deploy -f - --stack notes --dry-run", { stdin: STACK_FILE + keys, cli });
       for (const cli of ["debian", "newest"] as const) {
         const converted = await dryRun("    mem_limit: 64m\n", cli);
         assert.match(converted.stderr, /The file is read as a Compose file/);

@@ -20,7 +20,7 @@ const REPEAT_MS = 10 * 60_000;
 const CONTINUATION =
   /^POST \/((containers|exec)\/[^/]+\/(resize|wait)|weft\/volumes\/moves\/\w+|weft\/runs\/\w+\/\w+)$/;
 /** A POST request that changes nothing. */
-const PLAN = /^\/weft\/stacks\/[^/]+\/plan$/;
+const PLAN = /^\/weft\/stacks\/[^/]+(\/rollback)?\/plan$/;
 /** The parameters that name an object or an action. Others, such as a build's arguments, can hold passwords. */
 const LOGGED_PARAMETER =
   /^(name|service|node|volume|address|force|rollback|rotate\w+)=(?!false$|none$)/;

@@ -32,7 +32,7 @@ import { isFromRegistry } from "../../../shared/protocol/image-identity.ts";
 import { jsonOf } from "../engine/engine-proxy.ts";
 import { type FoundImage, foundIn, type Lookup, lookupWith } from "../engine/image-lookups.ts";
 import { type ApiCall, readRequest } from "../request/call.ts";
-import { type BuildChoice, findBuild, withStoredBuild } from "./stack-builds.ts";
+import { type BuildChoice, findBuild, UNBUILT, withStoredBuild } from "./stack-builds.ts";
 
 /** The header that carries the image to the leader. */
 const IMAGE_HEADER = "x-weft-image";
@@ -47,6 +47,8 @@ export const imagePin = v.object({
   isSpare: v.exactOptional(v.literal(true)),
 });
 const foundImage = v.object({ image: imagePin, createdAt: v.string() });
+
+export const imageChoice = v.union([foundImage, v.literal(STORED_DIGEST), v.literal(UNBUILT)]);
 
 /** The image that a write takes. Undefined leaves it to the spec and to the stored pin. */
 export type ImageChoice = BuildChoice | typeof STORED_DIGEST | undefined;

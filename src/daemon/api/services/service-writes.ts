@@ -99,9 +99,7 @@ export function updateService(tx: Transaction, update: ServiceUpdate): void {
   if (service.spec.name !== spec.name) {
     throw rpcError("Unimplemented", "renaming services is not supported");
   }
-  if (Object.keys(service.spec.mode)[0] !== Object.keys(spec.mode)[0]) {
-    throw rpcError("Unimplemented", "service mode change is not allowed");
-  }
+  checkSameMode(service.spec, spec);
   checkAgainstCluster(tx, spec, service.id);
   const kept =
     update.registryAuthFrom === "spec" ? service.registryAuth : service.previousRegistryAuth;
@@ -143,21 +141,35 @@ export function rollBackService(tx: Transaction, update: Omit<ServiceUpdate, "sp
       `the previous version of ${service.spec.name} has never run, and a rollback has left it. To try it again, deploy it`,
     );
   }
-  // Throws if a network of the previous spec was removed.
-  const spec = withNetworkIDs(tx, restoredSpec(service.spec, service.previousSpec));
+  returnToSpec(tx, service, {
+    ...write(update, service.previousRegistryAuth),
+    spec: service.previousSpec,
+  });
+}
+
+/** Gives the service an earlier spec, as a rollback. */
+export function returnToSpec(tx: Transaction, service: Service, earlier: ServiceWrite): void {
+  // Throws if a network of the earlier spec was removed.
+  const spec = withNetworkIDs(tx, restoredSpec(service.spec, earlier.spec));
+  checkSameMode(service.spec, spec);
   checkAgainstCluster(tx, spec, service.id);
   const rolledBack = withSpec(
     tx,
     service,
-    { ...write(update, service.previousRegistryAuth), spec },
+    { ...earlier, spec },
     {
       state: "rollback_started",
-      startedAt: update.now,
+      startedAt: earlier.now,
       message: "manually requested rollback",
-      ...(hasNeverRun(tx, service, update.now) && { leavesUnrunVersion: true }),
+      ...(hasNeverRun(tx, service, earlier.now) && { leavesUnrunVersion: true }),
     },
   );
   tx.put("service", rolledBack);
+}
+
+function checkSameMode(before: ServiceSpec, after: ServiceSpec): void {
+  if (Object.keys(before.mode)[0] === Object.keys(after.mode)[0]) return;
+  throw rpcError("Unimplemented", "service mode change is not allowed");
 }
 
 /** Uses the client's credentials, or the known ones. */

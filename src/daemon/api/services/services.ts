@@ -106,13 +106,42 @@ export async function postService(call: ApiCall): Promise<Answer> {
       ...registryAuthOf(call),
     });
   });
-  const warnings = [
-    ...(warningsOf(given, nodes) ?? []),
-    ...orderWarnings(given),
-    ...replicaDataRemarks(store.view().get("service", id)?.spec ?? given),
-    ...traefikWarnings(store.view(), id),
-  ];
+  const warnings = creationWarnings(store.view(), given, id);
   return { status: 201, body: { ID: id, ...present({ Warnings: warnings }) } };
+}
+
+/** `given` is the client's spec, and `snapshot` has the new service. */
+export function creationWarnings(
+  snapshot: Snapshot,
+  given: ServiceSpec,
+  id: string,
+): readonly string[] {
+  return [
+    ...(warningsOf(given, snapshot.list("node")) ?? []),
+    ...orderWarnings(given),
+    ...replicaDataRemarks(snapshot.get("service", id)?.spec ?? given),
+    ...traefikWarnings(snapshot, id),
+  ];
+}
+
+/** `given` is the client's spec, and `snapshot` has the updated service. */
+export function updateWarnings(
+  snapshot: Snapshot,
+  given: ServiceSpec,
+  before: Service,
+): readonly string[] {
+  const service = findService(snapshot, before.id);
+  return [
+    ...(warningsOf(given, snapshot.list("node")) ?? []),
+    ...(isDatabase(snapshot, service) ? [] : orderWarnings(given)),
+    ...replacementWarnings(snapshot, before, service.spec),
+    ...canaryWarnings(snapshot, service),
+    ...holdWarnings(service.spec, before.spec),
+    ...replicaDataRemarks(service.spec, before.spec),
+    ...replicaWarnings(given, service.spec),
+    ...dataWarnings(snapshot, service),
+    ...traefikWarnings(snapshot, service.id),
+  ];
 }
 
 /** The checks that only a new service has to pass. */
@@ -135,33 +164,15 @@ export async function postServiceUpdate(call: ApiCall): Promise<Answer> {
   const now = nowOf(call);
   const update = { reference, version, now, registryAuthFrom, ...registryAuthOf(call) };
   const isDeploy = (await readRequest(call, editMark)).task?.runtime === undefined;
-  const ofUpdate = await store.update((tx) => {
+  const { before, after, ofImage } = await store.update((tx) => {
     const before = findService(tx, reference);
     const kept = withStoredDigest(attachedChoice(call), before.spec, spec);
     if (rollback) rollBackService(tx, update);
     else
       updateService(tx, { ...update, spec: kept.spec, isDeploy, foundImage: attachedImage(call) });
-    const service = findService(tx, reference);
-    return {
-      service,
-      warnings: [
-        ...kept.warnings,
-        ...replacementWarnings(tx, before, service.spec),
-        ...canaryWarnings(tx, service),
-        ...holdWarnings(service.spec, before.spec),
-        ...replicaDataRemarks(service.spec, before.spec),
-      ],
-    };
+    return { before, after: tx.kept(), ofImage: kept.warnings };
   });
-  const snapshot = store.view();
-  const warnings = [
-    ...(warningsOf(spec, snapshot.list("node")) ?? []),
-    ...(isDatabase(snapshot, ofUpdate.service) ? [] : orderWarnings(spec)),
-    ...ofUpdate.warnings,
-    ...replicaWarnings(spec, ofUpdate.service.spec),
-    ...dataWarnings(snapshot, ofUpdate.service),
-    ...traefikWarnings(snapshot, ofUpdate.service.id),
-  ];
+  const warnings = [...ofImage, ...updateWarnings(after, spec, before)];
   return { status: 200, body: { Warnings: warnings.length === 0 ? null : warnings } };
 }
 

@@ -295,6 +295,7 @@ for (const [image, running] of [
       const origin = {
         user: "ada",
         files: [],
+        choices: {},
         createdAt: "",
         state: { kind: "good", at: "" },
       } as const;

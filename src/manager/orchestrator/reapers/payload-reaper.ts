@@ -11,6 +11,7 @@ import {
   PAYLOAD_KINDS,
   referencedIDs,
 } from "../../store/queries/payload-versions.ts";
+import { isReleaseRecord, keptPayloadsIn } from "../../store/records/releases.ts";
 import type { Change, Snapshot, Store, Transaction } from "../../store/store.ts";
 
 export interface PayloadReaperComponents {
@@ -52,6 +53,7 @@ export class PayloadReaper implements Startable {
 
 /** Whether the change may have left an unused old version. The deletion of one counts, so full passes are continued. */
 function mayRelease(change: Change, snapshot: Snapshot): boolean {
+  if (change.kind === "secret" && isReleaseRecord(change.object)) return true;
   if (change.kind === "secret" || change.kind === "config") return !isCurrent(change.object);
   if (change.kind === "volume") return change.action === "remove";
   return releasedBy(change).some((container) =>
@@ -95,6 +97,7 @@ function* referencesIn(snapshot: Snapshot, kind: PayloadKind): Generator<string>
   for (const { spec } of kind === "secret" ? snapshot.list("volume") : []) {
     yield* (spec.secrets ?? []).map(({ secret }) => secret);
   }
+  yield* keptPayloadsIn(snapshot, kind);
   for (const task of snapshot.list("task")) yield* containersOfTask(task).flatMap(idsIn);
 }
 

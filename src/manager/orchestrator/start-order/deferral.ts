@@ -7,6 +7,7 @@ import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import type { Service, Task } from "../../../shared/cluster/objects.ts";
 import { isScheduled } from "../../../shared/cluster/services/schedule.ts";
 import { serviceMeant, stackOf } from "../../../shared/cluster/services/start-order.ts";
+import { releaseDefaultsOf } from "../../../shared/cluster/services/update-config.ts";
 import { isDeferred, isInPhase, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { Snapshot } from "../../store/store.ts";
 import type { Deadlines } from "../delays.ts";
@@ -28,7 +29,8 @@ export function awaitsDependencies(
   // A rollback does not wait, because a failed dependency is a common reason for it.
   if (service.updateStatus?.state === "rollback_started") return false;
   if (unmetDependencies(snapshot, service.spec).length > 0) return true;
-  return mayBeDeploying(snapshot, service, deadlines);
+  // A release writes all its services at once.
+  return releaseDefaultsOf(service) === undefined && mayBeDeploying(snapshot, service, deadlines);
 }
 
 /**

@@ -140,15 +140,21 @@ function startMsOf(task: Task): number {
   return runningAt === undefined ? dueMsOf(task) : Date.parse(runningAt);
 }
 
+/** Whether the task has run for twice the monitoring time, on a node that could have reported a failure. */
+export function hasLasted({ service, nodes, deadlines }: ServiceContext, task: Task): boolean {
+  return (
+    deadlines.reached(task.id, startMsOf(task), 2 * monitorMsOf(service, task)) &&
+    !isExpectedBack(nodes.get(task.nodeID ?? ""))
+  );
+}
+
 /** Whether the version of a paused update has worked in all slots after all, for twice the monitoring time. */
 export function hasRecovered(context: ServiceContext, slots: readonly Slot[]): boolean {
-  const { snapshot, service, nodes, deadlines } = context;
-  const hasLasted = (task: Task) =>
-    deadlines.reached(task.id, startMsOf(task), 2 * monitorMsOf(service, task)) &&
-    !isExpectedBack(nodes.get(task.nodeID ?? ""));
+  const { snapshot, service, deadlines } = context;
   return (
-    slots.every(({ wanted }) => wanted.filter(isHealthy).every(hasLasted)) &&
-    worksEverywhere(snapshot, service, deadlines.nowMs)
+    slots.every(({ wanted }) =>
+      wanted.filter(isHealthy).every((task) => hasLasted(context, task)),
+    ) && worksEverywhere(snapshot, service, deadlines.nowMs)
   );
 }
 

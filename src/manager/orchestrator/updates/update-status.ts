@@ -21,6 +21,7 @@ import type { Slot } from "../slots/slots.ts";
 import { isOverdue, lackText } from "./awaited-ports.ts";
 import { awaitedTasks, freeTurns, type JudgedSlot } from "./pace.ts";
 import { countsFailures, hasRecovered, proofOf } from "./proof.ts";
+import { withReleaseDefaults } from "./release-defaults.ts";
 import { isOutdated } from "./turns.ts";
 
 /** An update pauses after this if it needs a node whose daemon or Engine is away while its task continues. */
@@ -44,7 +45,7 @@ export function judgeUpdate(
   hasVacancies: boolean,
 ): Verdict {
   const wanted = slots.flatMap((slot) => slot.wanted);
-  const before = { ...stored, service: resumed(stored.service, wanted) };
+  const before = { ...stored, service: resumed(withReleaseDefaults(stored, wanted), wanted) };
   const halted = (service: Service) => ({ service, turns: 0 });
   const known = before.service.updateStatus;
   if (known !== undefined && isUnfinished(known) && !isUnderWay(known)) {

@@ -1,6 +1,6 @@
 /**
  * Versions of secrets and configs. An object's data never changes. New content is a new object with the same name, and
- * the replaced one stays under its ID as an old version. Pure.
+ * the replaced one stays under its ID as an old version.
  */
 
 import type {
@@ -11,7 +11,7 @@ import type {
 } from "../../../shared/cluster/objects.ts";
 import { canaryWaitOf } from "../../../shared/cluster/services/canary.ts";
 import { isHiddenRecord } from "../records/hidden-secrets.ts";
-import type { Snapshot } from "../store.ts";
+import type { Snapshot, Transaction } from "../store.ts";
 
 export const PAYLOAD_KINDS: readonly PayloadKind[] = ["secret", "config"];
 
@@ -34,6 +34,15 @@ export function asOldVersion<P extends Payload>(payload: P): P {
   const name = payloadName(payload);
   const spec = { ...payload.spec, name: `${name}~${payload.id}` };
   return { ...payload, spec, oldVersionOf: name };
+}
+
+/** Makes an old version the current one again. A removed version stays removed. */
+export function makeCurrent(tx: Transaction, kind: PayloadKind, id: string): void {
+  const old = tx.get(kind, id);
+  if (old?.oldVersionOf === undefined) return;
+  const current = versionsOf(tx, kind, old.oldVersionOf).find(isCurrent);
+  if (current !== undefined) tx.put(kind, asOldVersion(current) as never);
+  tx.put(kind, { id, spec: { ...old.spec, name: old.oldVersionOf } } as never);
 }
 
 /** The current version and the old ones. Names are compared without case. */

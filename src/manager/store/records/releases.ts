@@ -1,7 +1,12 @@
 /** The releases of stacks. Each one is a hidden secret, and has no secret's value and no registry login. */
 
 import { onceForEach } from "../../../base/data/memo.ts";
-import type { PayloadKind, Secret, ServiceSpec } from "../../../shared/cluster/objects.ts";
+import type {
+  FileTarget,
+  PayloadKind,
+  Secret,
+  ServiceSpec,
+} from "../../../shared/cluster/objects.ts";
 import type { Snapshot, Transaction } from "../store.ts";
 import { contentOf, HIDDEN_PREFIX, putRecord, recordID } from "./hidden-secrets.ts";
 
@@ -12,20 +17,25 @@ export const RELEASES_KEPT = 10;
 /** Writer: the API creates it, and the leader's release keeper gives it its result. */
 export interface Release extends ReleaseOrigin {
   readonly stack: string;
-  /** From 1 for each stack. */
+  /** From 1 for each stack. Release 0 is the stack as other commands had deployed it before. */
   readonly number: number;
   readonly createdAt: string;
   /** The services of the files as the store had them after this release, the unchanged ones included. */
   readonly specs: readonly ServiceSpec[];
+  /** By the service's name. */
+  readonly choices: Readonly<Record<string, readonly Choice[]>>;
   readonly state: ReleaseState;
 }
+
+/** A file's setting that has Docker's default value. A spec omits it, but it counts before the defaults of a release. */
+export type Choice = "update stop-first" | "rollback stop-first" | "pause";
 
 export interface ReleaseOrigin {
   /** As "ada@laptop". The client names it. */
   readonly user: string;
   /** Without their directories, which differ between machines. */
   readonly files: readonly string[];
-  /** Git's, with "-dirty" after it if tracked files had changes. */
+  /** Git's, as "251a1a0" or "251a1a0 with changes". */
   readonly commit?: string;
   /** The release that `weft rollback` has committed again. */
   readonly repeats?: number;
@@ -38,9 +48,10 @@ export type ReleaseState =
       readonly kind: "failed";
       readonly at: string;
       readonly failure: Failure;
-      /** False for a new stack, which has nothing to return to. */
       readonly isUndone: boolean;
       readonly stayed: readonly Stay[];
+      /** Present while the services are as the release has written them, and so may still recover. */
+      readonly way?: WayBack;
     }
   | {
       readonly kind: "replaced";
@@ -51,16 +62,16 @@ export type ReleaseState =
 
 /** The writes that undo a release. */
 export interface WayBack {
-  /** The services that the release has written or removed. */
+  /** The services that decide the result, and those that the release has removed. */
   readonly services: readonly ServiceChange[];
-  /** The versions of secrets and configs that were current before. */
+  /** The versions of secrets and configs that were current before. A later one of the same name counts. */
   readonly payloads: readonly { readonly kind: PayloadKind; readonly id: string }[];
 }
 
 export interface ServiceChange {
   readonly name: string;
-  /** `absent`: the release has created the service. `broken`: no version of it has ever worked. */
-  readonly before: ServiceSpec | "absent" | "broken";
+  /** `absent`: the release has added the service. `nothing`: the stack is new, or the service did not work before either. */
+  readonly before: ServiceSpec | "absent" | "nothing";
 }
 
 export interface Failure {
@@ -71,11 +82,11 @@ export interface Failure {
   readonly task?: { readonly id: string; readonly error: string };
 }
 
-/** A service that an undo or a rollback leaves as it is. */
+/** A service that an undo does not return to its earlier version. */
 export interface Stay {
   readonly service: string;
-  /** `new`: it has no earlier version that has worked. */
-  readonly as: "database" | "job" | "new";
+  /** `new`: it has no earlier version that has worked. `held`: the undo has given it `weft.hold`. */
+  readonly as: "database" | "job" | "new" | "held";
 }
 
 /** The kept releases of all stacks, by the stack's name. The oldest comes first. */
@@ -88,14 +99,43 @@ export function releasesOf(snapshot: Snapshot, stack: string): readonly Release[
   return releasesIn(snapshot).get(stack) ?? [];
 }
 
+/** Undefined once the release has its final result. */
+export function wayBackOf({ state }: Release): WayBack | undefined {
+  return "way" in state ? state.way : undefined;
+}
+
 /** The specs to which a rollback or an undo can return. Their images and configs have to stay. */
 export function keptSpecsIn(snapshot: Snapshot): readonly ServiceSpec[] {
-  return [...releasesIn(snapshot).values()].flat().flatMap(({ specs, state }) => {
-    if (state.kind === "good") return specs;
-    if (state.kind !== "under way") return [];
-    const earlier = state.way.services.map(({ before }) => before);
-    return [...specs, ...earlier.filter((before) => typeof before === "object")];
+  return [...releasesIn(snapshot).values()].flat().flatMap((release) => {
+    const way = wayBackOf(release);
+    if (way === undefined) return release.state.kind === "good" ? release.specs : [];
+    return [...release.specs, ...earlierSpecsOf(way)];
   });
+}
+
+/** The versions that a rollback or an undo needs. A rollback takes the present secrets, so only an undo needs old ones. */
+export function keptPayloadsIn(snapshot: Snapshot, kind: PayloadKind): readonly string[] {
+  const ways = [...releasesIn(snapshot).values()].flat().flatMap((each) => wayBackOf(each) ?? []);
+  const containersOf = (specs: readonly ServiceSpec[]) =>
+    specs.map(({ taskTemplate }) => taskTemplate.containerSpec);
+  const kept = containersOf(keptSpecsIn(snapshot));
+  const replaced = ways.flatMap(({ payloads }) => payloads.map(({ id }) => id));
+  if (kind === "config")
+    return [...replaced, ...kept.flatMap(({ configs = [] }) => configs.map((one) => one.configID))];
+  const secrets = [
+    ...containersOf(ways.flatMap(earlierSpecsOf)).flatMap(({ secrets = [] }) => secrets),
+    ...kept.flatMap(({ secrets = [] }) => secrets.filter(isProjectPart)),
+  ];
+  return [...replaced, ...secrets.map(({ secretID }) => secretID)];
+}
+
+/** Whether the secret is a part of a project's directory. The parts fit only together, so a rollback restores them all. */
+export function isProjectPart({ file }: { readonly file?: FileTarget }): boolean {
+  return file?.name.startsWith("/run/weft/packs/") === true;
+}
+
+function earlierSpecsOf({ services }: WayBack): readonly ServiceSpec[] {
+  return services.map(({ before }) => before).filter((before) => typeof before === "object");
 }
 
 export function isReleaseRecord({ spec }: Pick<Secret, "spec">): boolean {

@@ -285,6 +285,15 @@ export function isUnderWay(status: UpdateStatus | undefined): boolean {
   return status?.state === "updating" || status?.state === "rollback_started";
 }
 
+/** The defaults of `weft deploy` for one update. They are no part of the spec, which stays as its file has it. */
+export interface ReleaseDefaults {
+  readonly specVersion: Version;
+  /** The orchestrator removes it if a new task has no room beside the old one. */
+  readonly startsFirst?: true;
+  /** An update that a failure has paused continues when the new tasks have recovered. */
+  readonly resumes?: true;
+}
+
 export interface Service extends ObjectMeta {
   readonly id: ServiceID;
   /** Written by the API, and by the updater in an automatic rollback. */
@@ -301,6 +310,8 @@ export interface Service extends ObjectMeta {
    * new tasks get `stableVersion`. Written by the API.
    */
   readonly canary?: { readonly specVersion: Version; readonly stableVersion: Version };
+  /** Valid only for its `specVersion`, so Docker's commands keep Docker's defaults. Written by a release and its undo. */
+  readonly releaseDefaults?: ReleaseDefaults;
   /** Written by the autoscaler, which also sets the number of replicas in `spec`. */
   readonly autoscaling?: Autoscaling;
   /** Written by the allocator. */

@@ -97,7 +97,7 @@ it("shows each stack's newest release, and the release that runs", async () => {
     return { ...service, spec: { ...service.spec, labels } };
   };
   const [createdAt, at] = ["2026-01-01T11:00:00Z", "2026-01-01T11:01:00Z"];
-  const origin = { stack: "shop", user: "ada@laptop", files: [], createdAt };
+  const origin = { stack: "shop", user: "ada@laptop", files: [], choices: {}, createdAt };
   const shown = () => overviewOf(store.view(), new Map(), NOW).Releases;
   await store.update((tx) => {
     tx.put("service", web("web:1"));

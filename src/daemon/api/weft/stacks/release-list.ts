@@ -1,5 +1,6 @@
 /** `/weft/stacks/NAME/releases`: the kept releases of a stack. */
 import { defined, present } from "../../../../base/data/defined.ts";
+import { judgeRelease } from "../../../../manager/releases/judge-release.ts";
 import { runningRelease } from "../../../../manager/releases/running-release.ts";
 import { type Release, releasesOf } from "../../../../manager/store/records/releases.ts";
 import type { Snapshot } from "../../../../manager/store/store.ts";
@@ -9,7 +10,17 @@ import type { ReleaseAnswer } from "./stack-answers.ts";
 
 export function listReleases(call: ApiCall): Answer {
   const snapshot = requireManager(call.context).store.view();
-  return { status: 200, body: releaseAnswers(snapshot, param(call, "name")) };
+  const stack = param(call, "name");
+  const [last, ...earlier] = releaseAnswers(snapshot, stack);
+  const Canary = waitingCanaryOf(snapshot, stack, call.context.clock.now());
+  return { status: 200, body: last ? [{ ...last, ...defined({ Canary }) }, ...earlier] : [] };
+}
+
+function waitingCanaryOf(snapshot: Snapshot, stack: string, nowMs: number): string | undefined {
+  const release = releasesOf(snapshot, stack).at(-1);
+  if (release?.state.kind !== "under way") return undefined;
+  const verdict = judgeRelease(snapshot, release, release.state.way, nowMs);
+  return verdict.kind === "canary" ? verdict.service : undefined;
 }
 
 /** The newest comes first. */

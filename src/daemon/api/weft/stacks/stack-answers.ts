@@ -1,4 +1,5 @@
 /** The request and the answers of `/weft/stacks/NAME`. */
+import type { Stay } from "../../../../manager/store/records/releases.ts";
 
 /** The bodies with which `docker stack deploy` would create or update these objects. */
 export interface PlanRequest {
@@ -9,6 +10,22 @@ export interface PlanRequest {
   readonly Services: readonly unknown[];
   /** The deploy first removes the stack's other services. */
   readonly Prune: boolean;
+  /** The services that the files have in a profile. `Prune` spares those that `Services` lacks. */
+  readonly Inactive?: readonly string[];
+  /** By the service's name, the header X-Registry-Auth. A service without one keeps its stored login. */
+  readonly Logins?: Readonly<Record<string, string>>;
+  /** Their paths from the first file's directory. */
+  readonly Files?: readonly string[];
+  /** The user has named the stack, so it may have been deployed from other files. */
+  readonly IsNamed?: boolean;
+  readonly User?: string;
+  readonly Commit?: string;
+}
+
+export interface RollbackRequest {
+  /** By default, the last good release before the one that runs. */
+  readonly Number?: number;
+  readonly User?: string;
 }
 
 export interface PlanAnswer {
@@ -16,12 +33,29 @@ export interface PlanAnswer {
   readonly Services: readonly PlannedService[];
   /** The errors that the deploy would meet, as "service shop_web: …". */
   readonly Refusals: readonly string[];
+  /** The other objects that change, as "secret shop_users". It lacks new ones, and those that a service's change shows. */
+  readonly Others: readonly string[];
+  readonly Warnings: readonly string[];
+  /** For a rollback, the release to which it returns. */
+  readonly Repeats?: number;
+}
+
+export interface CommitAnswer extends PlanAnswer {
+  /** The release to wait for. */
+  readonly Release: number;
+  /** False if nothing has changed since that release. */
+  readonly IsNew: boolean;
 }
 
 export interface PlannedService {
   readonly Name: string;
-  /** `run`: a job without a change runs again. `left`: the stack has the service, and the request does not. */
-  readonly Action: "create" | "change" | "keep" | "run" | "remove" | "left";
+  /**
+   * `run`: a job without a change runs again. `retry`: so does a service whose last update has failed. `left` and
+   * `inactive`: the stack has the service, and the request does not. `database` and `job`: a rollback leaves it as it is.
+   */
+  readonly Action:
+    | ("create" | "change" | "keep" | "run" | "retry" | "remove")
+    | ("left" | "inactive" | "database" | "job");
   /** The settings that change, as "image" or "env". */
   readonly Fields?: readonly string[];
 }
@@ -49,6 +83,8 @@ export interface ReleaseAnswer {
   readonly Reason?: string;
   /** The stack's services have its versions, apart from databases and jobs. At most one release has this. */
   readonly Runs?: true;
+  /** It is under way only because this service's canary waits for `weft promote`. */
+  readonly Canary?: string;
   /** Present if it has failed. */
   readonly Failure?: FailureAnswer;
 }
@@ -59,5 +95,5 @@ export interface FailureAnswer {
   readonly Error?: string;
   readonly IsUndone: boolean;
   /** The services that the undo has left as they are. */
-  readonly Stayed: readonly { readonly Service: string; readonly As: "database" | "job" | "new" }[];
+  readonly Stayed: readonly { readonly Service: string; readonly As: Stay["as"] }[];
 }

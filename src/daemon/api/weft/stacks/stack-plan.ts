@@ -1,206 +1,177 @@
-/**
- * `/weft/stacks/NAME/plan`: makes the writes of a deploy in a transaction that is never committed. Each passes the checks
- * of its own path, so a deploy whose plan has no refusal does not end halfway.
- */
-import { type Json, listOf, recordOf } from "../../../../base/data/decode.ts";
+/** Makes all writes of a deploy in one transaction. Each passes the checks of its own path. Pure except for that transaction. */
 import { defined } from "../../../../base/data/defined.ts";
-import { messageOf, WeftError } from "../../../../base/errors.ts";
-import type { ConfigID, SecretID } from "../../../../base/ids.ts";
+import { InvalidParameterError } from "../../../../base/errors.ts";
+import { servicesOfStack } from "../../../../manager/releases/running-release.ts";
+import { runsAtWrite } from "../../../../manager/releases/staying.ts";
 import {
   isCurrent,
   PAYLOAD_KINDS,
+  usersOf,
   versionsOf,
 } from "../../../../manager/store/queries/payload-versions.ts";
 import type { Snapshot, Transaction } from "../../../../manager/store/store.ts";
-import { trialOn } from "../../../../manager/store/trial.ts";
-import { type Codec, decodeValue } from "../../../../shared/cluster/objects/schema.ts";
-import {
-  configSpec,
-  isJob,
-  type PayloadKind,
-  type PayloadSpec,
-  type Service,
-  type ServiceSpec,
-  secretSpec,
-  serviceSpec,
+import type {
+  PayloadKind,
+  PayloadSpec,
+  Service,
+  ServiceSpec,
 } from "../../../../shared/cluster/objects.ts";
-import { isScheduled } from "../../../../shared/cluster/services/schedule.ts";
+import { sameValue } from "../../../../shared/cluster/same-value.ts";
 import { stackOf } from "../../../../shared/cluster/services/start-order.ts";
-import { createNetwork, validateNetwork } from "../../networks/network-writes.ts";
-import { checkLocalNames } from "../../networks/networks.ts";
 import { createPayload, updatePayload, validatePayload } from "../../payloads/payload-writes.ts";
-import { type Answer, type ApiCall, param } from "../../request/call.ts";
-import { readBody } from "../../request/http.ts";
-import { requireManager } from "../../request/manager.ts";
-import {
-  choiceOfDeploy,
-  type ImageChoice,
-  withPin,
-  withStoredDigest,
-} from "../../services/image-pins.ts";
+import { type ImageChoice, withPin, withStoredDigest } from "../../services/image-pins.ts";
 import { refuseIgnoredRestrictions } from "../../services/old-engines.ts";
 import { createService, updateService } from "../../services/service-writes.ts";
-import { checkNewSpec, inStoredForm, refuseAddedProblems } from "../../services/services.ts";
+import {
+  checkNewSpec,
+  creationWarnings,
+  refuseAddedProblems,
+  updateWarnings,
+} from "../../services/services.ts";
 import { validateServiceSpec } from "../../services/spec.ts";
-import { networkCreateRequest } from "../../wire/network-create.ts";
-import { parseJson } from "../../wire/parse-json.ts";
+import type { NetworkCreateRequest } from "../../wire/network-create.ts";
 import { changedSettings } from "./changed-settings.ts";
-import type { PlanAnswer, PlannedService } from "./stack-answers.ts";
+import type { PlannedService } from "./stack-answers.ts";
+import { writeNetwork } from "./stack-networks.ts";
+import type { DeployRequest } from "./stack-request.ts";
+import { otherFilesRefusals, sharedMountRefusals } from "./stack-rules.ts";
+import {
+  byName,
+  hasChanges,
+  needsRetry,
+  type Plan,
+  refusalsOf,
+  withCurrentPayloads,
+  writeEach,
+} from "./stack-writes.ts";
 
-/** A larger request is refused. It has the content of all configs and secrets of a stack. */
-const BODY_BYTES_MAX = 32 * 1024 * 1024;
-const ANY_ORDER =
-  "Docker's CLI writes services in any order, so a deploy can meet this. Deploy the other service's change first";
-
-interface Wanted {
-  readonly spec: ServiceSpec;
-  readonly stored: Service | undefined;
-  readonly image: ImageChoice;
+/** A request, with what the manager has looked up before the transaction. */
+export interface Deploy extends DeployRequest {
+  /** By the service's name. */
+  readonly images: ReadonlyMap<string, ImageChoice>;
+  readonly addNetwork: (tx: Transaction, request: NetworkCreateRequest) => void;
+  readonly now: string;
 }
 
-export async function postStackPlan(call: ApiCall): Promise<Answer> {
-  const { store } = requireManager(call.context);
-  const bytes = await readBody(call.request, call.response, BODY_BYTES_MAX);
-  const request = recordOf(parseJson(bytes.toString("utf8")));
-  const tx = trialOn(store.view());
-  const ofStack = tx.list("service").filter(({ spec }) => stackOf(spec) === param(call, "name"));
-  const wanted: Wanted[] = [];
-  for (const spec of decodeAll(serviceSpec, request["Services"]).map(inStoredForm)) {
-    const stored = ofStack.find((service) => service.spec.name === spec.name);
-    wanted.push({ spec, stored, image: await choiceOfDeploy(call, stored?.spec, spec) });
-  }
-  const left = ofStack.filter((service) => wanted.every(({ stored }) => stored !== service));
-  const Action = request["Prune"] === true ? "remove" : "left";
-  if (Action === "remove") for (const { id } of left) tx.delete("service", id);
-  const Refusals = [...(await tryNetworks(call, tx, request)), ...tryPayloads(tx, request)];
-  const now = new Date(call.context.clock.now()).toISOString();
+interface WrittenService {
+  readonly planned: PlannedService;
+  /** Needs the other services' writes. */
+  readonly warnings: () => readonly string[];
+}
+
+export function planDeploy(tx: Transaction, deploy: Deploy): Plan {
+  const { stack, specs, origin, choices, now } = deploy;
+  const earlier = tx.kept();
+  const stored = servicesOfStack(earlier, stack);
+  const names = specs.map(({ name }) => name);
+  const others = [...stored.values()]
+    .filter(({ spec }) => !names.includes(spec.name))
+    .map((service) => ({ service, Name: service.spec.name, Action: fateOf(deploy, service) }));
+  for (const { service, Action } of others)
+    if (Action === "remove") tx.delete("service", service.id);
+  const ofObjects = [
+    ...otherFilesRefusals(earlier, deploy),
+    ...deploy.networks.flatMap((network) =>
+      refusalsOf(`network ${network.name}`, () => writeNetwork(tx, deploy, network)),
+    ),
+    ...PAYLOAD_KINDS.flatMap((kind) =>
+      deploy.payloads[kind].flatMap((spec) =>
+        refusalsOf(`${kind} ${spec.name}`, () => writePayload(tx, kind, spec)),
+      ),
+    ),
+  ];
+  const services: WrittenService[] = [];
+  const left = others.filter(({ Action }) => Action === "left").map(({ service }) => service);
   // The services would only repeat that a refused object is missing.
-  const plan = Refusals.length > 0 ? { Services: [], Refusals } : planOf(tx, wanted, now);
-  const others = left.map(({ spec }): PlannedService => ({ Name: spec.name, Action }));
-  const Services = [...plan.Services, ...others].toSorted((a, b) => a.Name.localeCompare(b.Name));
-  return { status: 200, body: { ...plan, Services } satisfies PlanAnswer };
-}
-
-function decodeAll<T>(codec: Codec<T>, bodies: unknown): readonly T[] {
-  return listOf(bodies).map((body) => decodeValue(codec, body));
-}
-
-/** Resolves with the refusals. */
-async function tryNetworks(
-  call: ApiCall,
-  tx: Transaction,
-  request: Json,
-): Promise<readonly string[]> {
-  const refusals: string[] = [];
-  for (const network of decodeAll(networkCreateRequest, request["Networks"])) {
-    try {
-      validateNetwork(network);
-      await checkLocalNames(call, network.name);
-      createNetwork(tx, network, requireManager(call.context).hostRoutes());
-    } catch (error) {
-      refusals.push(refusalOf(`network ${network.name}`, error));
-    }
-  }
-  return refusals;
-}
-
-/** Returns the refusals. */
-function tryPayloads(tx: Transaction, request: Json): readonly string[] {
-  const specs = {
-    secret: decodeAll(secretSpec, request["Secrets"]),
-    config: decodeAll(configSpec, request["Configs"]),
+  const Refusals =
+    ofObjects.length > 0
+      ? ofObjects
+      : [
+          ...writeEach(tx, stored, specs, (spec, service) => {
+            services.push(writeService(tx, deploy, spec, service));
+          }),
+          ...sharedMountRefusals(specs, left),
+        ];
+  const Services = byName([
+    ...services.map(({ planned }) => planned),
+    ...others.map(({ Name, Action }) => ({ Name, Action })),
+  ]);
+  const Warnings = Refusals.length > 0 ? [] : services.flatMap(({ warnings }) => warnings());
+  const Others = otherChanges(earlier, tx);
+  const changes = hasChanges(Services) || Others.length > 0;
+  return {
+    answer: { Services, Refusals, Others, Warnings: [...new Set(Warnings)] },
+    written: { stack, origin, choices, earlier, names, changes, now },
   };
-  return PAYLOAD_KINDS.flatMap((kind) =>
-    specs[kind].flatMap((spec) => {
-      try {
-        writePayload(tx, kind, spec);
-        return [];
-      } catch (error) {
-        return refusalOf(`${kind} ${spec.name}`, error);
-      }
-    }),
-  );
 }
 
-function refusalOf(object: string, error: unknown): string {
-  if (!(error instanceof WeftError)) throw error;
-  return `${object}: ${messageOf(error)}`;
+function fateOf({ inactive, prunes }: Deploy, { spec }: Service): PlannedService["Action"] {
+  if (inactive.includes(spec.name)) return "inactive";
+  return prunes ? "remove" : "left";
 }
 
 function writePayload(tx: Transaction, kind: PayloadKind, spec: PayloadSpec): void {
   const stored = versionsOf(tx, kind, spec.name).find(isCurrent);
-  if (stored !== undefined) {
+  if (stored === undefined) {
+    validatePayload(kind, spec);
+    createPayload(tx, kind, spec);
+  } else if (!sameValue(stored.spec, spec))
     updatePayload(tx, kind, { reference: stored.id, version: stored.version.index, spec });
-    return;
-  }
-  validatePayload(kind, spec);
-  createPayload(tx, kind, spec);
 }
 
-/** Two services can conflict in one order only, as when a port passes between them. Each pair is tried in both. */
-function planOf(snapshot: Snapshot, wanted: readonly Wanted[], now: string): PlanAnswer {
-  const [forward, backward] = [
-    tryInOrder(snapshot, wanted, now),
-    tryInOrder(snapshot, wanted.toReversed(), now),
-  ];
-  const [refused, other] = forward.Refusals.length > 0 ? [forward, backward] : [backward, forward];
-  if (other.Refusals.length > 0) return refused;
-  return { ...refused, Refusals: refused.Refusals.map((text) => `${text}. ${ANY_ORDER}`) };
+/** The changed networks, and the replaced secrets and configs that no service mounts. */
+function otherChanges(earlier: Snapshot, tx: Transaction): readonly string[] {
+  const networks = tx
+    .changesSince("network", earlier.kept())
+    .flatMap(({ old, value }) => (old && value ? `network ${old.spec.name}` : []));
+  const payloads = PAYLOAD_KINDS.flatMap((kind) =>
+    tx.changesSince(kind, earlier.kept()).flatMap(({ old, value }) => {
+      if (!old || !value || !isCurrent(old) || isCurrent(value)) return [];
+      return usersOf(earlier, kind, [old]).length > 0 ? [] : `${kind} ${old.spec.name}`;
+    }),
+  );
+  return [...networks, ...payloads].toSorted();
 }
 
-function tryInOrder(snapshot: Snapshot, wanted: readonly Wanted[], now: string): PlanAnswer {
-  const tx = trialOn(snapshot);
-  const [services, refusals]: [PlannedService[], string[]] = [[], []];
-  for (const service of wanted) {
-    try {
-      services.push(writeService(tx, service, now));
-    } catch (error) {
-      refusals.push(refusalOf(`service ${service.spec.name}`, error));
-    }
-  }
-  return { Services: services, Refusals: refusals.toSorted() };
-}
-
-function writeService(tx: Transaction, wanted: Wanted, now: string): PlannedService {
-  const { stored, image } = wanted;
-  const spec = withCurrentPayloads(tx, wanted.spec);
+function writeService(
+  tx: Transaction,
+  { stack, images, logins, now }: Deploy,
+  given: ServiceSpec,
+  stored: Service | undefined,
+): WrittenService {
+  const spec = withCurrentPayloads(tx, given);
+  const { name: Name } = spec;
+  if (stackOf(spec) !== stack) throw new InvalidParameterError(`it lacks the label of ${stack}`);
+  const image = images.get(Name);
   const foundImage = typeof image === "object" ? image : undefined;
+  const login = defined({ registryAuth: Object.hasOwn(logins, Name) ? logins[Name] : undefined });
   if (stored === undefined) {
     checkNewSpec(spec);
     refuseIgnoredRestrictions(spec, tx.list("node"));
     validateServiceSpec(spec);
-    createService(tx, { spec: withPin(spec, foundImage?.image), now });
-    return { Name: spec.name, Action: "create" };
+    const id = createService(tx, { spec: withPin(spec, foundImage?.image), now, ...login });
+    return { planned: { Name, Action: "create" }, warnings: () => creationWarnings(tx, spec, id) };
   }
   refuseAddedProblems(tx, stored.id, spec);
   validateServiceSpec(spec);
+  const isRetried = needsRetry(tx, stored, now);
+  const kept = withStoredDigest(image, stored.spec, spec);
   updateService(tx, {
     reference: stored.id,
     version: stored.version.index,
-    spec: withStoredDigest(image, stored.spec, spec).spec,
+    spec: kept.spec,
     now,
     registryAuthFrom: "spec",
     isDeploy: true,
     foundImage,
+    ...login,
   });
+  const warnings = () => [...kept.warnings, ...updateWarnings(tx, spec, stored)];
   const Fields = changedSettings(stored.spec, tx.get("service", stored.id)?.spec ?? spec);
-  if (Fields.length > 0) return { Name: spec.name, Action: "change", Fields };
-  return { Name: spec.name, Action: isJob(spec) && !isScheduled(spec) ? "run" : "keep" };
-}
-
-/** Docker's CLI asks for these IDs after it has written the secrets and configs. */
-function withCurrentPayloads(snapshot: Snapshot, spec: ServiceSpec): ServiceSpec {
-  const idOf = (kind: PayloadKind, name: string) =>
-    versionsOf(snapshot, kind, name).find(isCurrent)?.id;
-  const container = spec.taskTemplate.containerSpec;
-  const secrets = container.secrets?.map((each) => ({
-    ...each,
-    secretID: (idOf("secret", each.secretName) ?? each.secretID) as SecretID,
-  }));
-  const configs = container.configs?.map((each) => ({
-    ...each,
-    configID: (idOf("config", each.configName) ?? each.configID) as ConfigID,
-  }));
-  const containerSpec = { ...container, ...defined({ secrets, configs }) };
-  return { ...spec, taskTemplate: { ...spec.taskTemplate, containerSpec } };
+  if (Fields.length > 0) return { planned: { Name, Action: "change", Fields }, warnings };
+  if (runsAtWrite(spec)) return { planned: { Name, Action: "run" }, warnings };
+  if (isRetried) return { planned: { Name, Action: "retry" }, warnings };
+  // The service keeps its previous spec and its update.
+  tx.put("service", { ...stored, ...login });
+  return { planned: { Name, Action: "keep" }, warnings };
 }

@@ -1,8 +1,9 @@
-/** The plan of a deploy, and a stack's addresses. */
+/** The plan and the commit of a deploy, and a stack's addresses. */
 import assert from "node:assert/strict";
 import { it } from "node:test";
+import { isReleaseRecord } from "../../../../manager/store/records/releases.ts";
 import { testApi } from "../../testing/test-api.ts";
-import type { PlanAnswer, PlanRequest } from "./stack-answers.ts";
+import type { CommitAnswer, PlanAnswer, PlanRequest } from "./stack-answers.ts";
 
 const api = testApi();
 
@@ -30,6 +31,16 @@ const reader = (ConfigID: string) =>
 async function create(...specs: readonly object[]): Promise<void> {
   for (const spec of specs) await api.post("/services/create", spec);
 }
+
+async function deploy(request: Partial<PlanRequest>): Promise<CommitAnswer> {
+  return (await api.post("/weft/stacks/shop/releases", request)) as unknown as CommitAnswer;
+}
+
+const stored = (key: string) =>
+  api.backend.store
+    .view()
+    .list("service")
+    .find(({ spec }) => spec.name === `shop_${key}`) ?? assert.fail(`no service ${key}`);
 
 /** Also asserts that the store stays as it is. */
 async function plan(request: Partial<PlanRequest>): Promise<readonly string[]> {
@@ -132,15 +143,130 @@ it("a plan has the refusals of all services, new and old", async () => {
   );
 });
 
-it("a port passes to another service only after a removal, in whatever order they come", async () => {
-  await create(service("a", port(8080)));
-  const Services = [service("a"), service("b", port(8080))];
+it("two services exchange their ports and host names in one deploy", async () => {
+  const site = (key: string, number: number, host: string) =>
+    service(key, { ...port(number), labels: { "weft.http.host": host, "weft.http.port": "80" } });
+  await create(site("a", 8080, "a.test"), site("b", 8081, "b.test"));
+  const Services = [site("a", 8081, "b.test"), site("b", 8080, "a.test")];
   for (const order of [Services, Services.toReversed()])
-    assert.match((await plan({ Services: order })).join(), /^service shop_b: .*8080.*in any order/);
-  assert.deepEqual(await plan({ Services: Services.slice(1), Prune: true }), [
-    "shop_a remove",
-    "shop_b create",
+    assert.deepEqual(await plan({ Services: order }), [
+      "shop_a change labels ports",
+      "shop_b change labels ports",
+    ]);
+  assert.match((await plan({ Services: [Services[0], site("b", 8081, "a.test")] })).join(), /8081/);
+});
+
+it("a deploy is one transaction, and a refused one writes nothing", async () => {
+  const events: string[][] = [];
+  api.backend.store.subscribe(({ changes }) => events.push(changes.map(({ kind }) => kind)));
+  const Networks = [{ Name: "shop_default", Driver: "overlay" }];
+  const request = { Networks, Configs: [config("a")], Services: [reader("x"), service("db")] };
+  const wrong = service("wrong", { labels: { "weft.http.hots": "a.test" } });
+  const body = JSON.stringify({ ...request, Services: [...request.Services, wrong] });
+  const [status] = await api.refusal("/weft/stacks/shop/releases", { method: "POST", body });
+  assert.deepEqual([status, events], [400, []]);
+  await deploy(request);
+  assert.deepEqual(events, [["network", "config", "service", "service", "secret"]]);
+});
+
+it("a deploy writes no unchanged service, and one without a change writes nothing", async () => {
+  const web = (Env: readonly string[]) => service("web", { container: { Env } });
+  const Configs = [config("a")];
+  await deploy({ Configs, Services: [web(["A=1"]), service("worker")] });
+  const worker = stored("worker");
+  const second = { Configs, Services: [web(["A=2"]), service("worker")] };
+  assert.equal((await deploy(second)).Release, 2);
+  assert.deepEqual(stored("worker"), worker);
+  const { revision } = api.backend.store.view();
+  const { Release, IsNew } = await deploy(second);
+  assert.deepEqual([Release, IsNew, api.backend.store.view().revision], [2, false, revision]);
+});
+
+it("no answer shows a release's secrets, variables or logins", async () => {
+  const Secrets = [{ Name: "shop_key", Data: Buffer.from("open sesame").toString("base64") }];
+  const Services = [service("web", { container: { Env: ["PASSWORD=swordfish"] } })];
+  await deploy({ Secrets, Services, Logins: { shop_web: "bG9naW4" }, User: "ada@laptop" });
+  assert.equal(stored("web").registryAuth, "bG9naW4");
+  const listed = JSON.stringify(await api.get("/weft/stacks/shop/releases"));
+  assert.match(listed, /ada@laptop/);
+  assert.doesNotMatch(listed, /swordfish|bG9naW4/);
+  const [record] = api.backend.store.view().list("secret").filter(isReleaseRecord);
+  const content = Buffer.from(record?.spec.data ?? assert.fail(), "base64").toString();
+  assert.doesNotMatch(content, new RegExp(`bG9naW4|${Secrets[0]?.Data}`));
+  assert.equal((await api.list("/secrets")).length, 1);
+  assert.equal((await api.refusal(`/secrets/${record?.id}`))[0], 404);
+});
+
+it("other files than last time need the stack's name", async () => {
+  const apps = { Services: [service("web")], Files: ["apps.yml"], Prune: true };
+  await create(service("db"));
+  assert.match((await plan(apps)).join(), /--prune would remove all its services, shop_db/);
+  await deploy({ Services: [service("db")], Files: ["db.yml"] });
+  assert.match(
+    (await plan(apps)).join(),
+    /last deployed from db.yml. Confirm it with --stack shop/,
+  );
+  assert.deepEqual(await plan({ ...apps, IsNamed: true }), ["shop_db remove", "shop_web create"]);
+});
+
+it("--prune spares the services of inactive profiles", async () => {
+  await create(service("web"), service("debug"), service("old"));
+  const request = { Services: [service("web")], Inactive: ["shop_web", "shop_debug"], Prune: true };
+  assert.deepEqual(await plan(request), [
+    "shop_debug inactive",
+    "shop_old remove",
+    "shop_web keep",
   ]);
+});
+
+const writer = (key: string, Image = "app:latest") =>
+  service(key, {
+    container: { Image, Mounts: [{ Type: "volume", Source: "data", Target: "/data" }] },
+  });
+
+it("a service that has left the file must not write the mount of one that is in it", async () => {
+  await create(writer("db"));
+  const Services = [writer("postgres")];
+  assert.match((await plan({ Services })).join(), /^service shop_db: .*writes data.*--prune/);
+  assert.deepEqual(await plan({ Services, Prune: true }), [
+    "shop_db remove",
+    "shop_postgres create",
+  ]);
+});
+
+it("services of one file share a mount, unless they are twins at their image's VOLUME", async () => {
+  api.engine.answers.set("GET /images/db%3A1/json", [
+    200,
+    JSON.stringify({ Id: `sha256:${"1".repeat(64)}`, Config: { Volumes: { "/data/": {} } } }),
+  ]);
+  assert.equal((await deploy({ Services: [writer("a"), writer("b")] })).Release, 1);
+  const Services = [writer("a", "db:1"), writer("b", "db:1")];
+  assert.match((await plan({ Services })).join(), /^service shop_b: .*same program as shop_a/);
+  const body = JSON.stringify({ Services });
+  assert.equal((await api.refusal("/weft/stacks/shop/releases", { method: "POST", body }))[0], 400);
+});
+
+it("a changed network is applied or refused", async () => {
+  const Labels = { "com.docker.stack.namespace": "shop" };
+  const request = (more: object) => ({
+    Networks: [{ Name: "shop_back", Driver: "overlay", Labels, ...more }],
+    Services: [service("web")],
+  });
+  const subnet = (Subnet: string) => ({ IPAM: { Config: [{ Subnet }] } });
+  await deploy(request(subnet("10.77.0.0/24")));
+  assert.deepEqual(await plan(request(subnet("10.77.0.0/24"))), ["shop_web keep"]);
+  for (const [more, keys] of [
+    [{ Internal: true, Options: { encrypted: "" } }, "driver_opts, internal"],
+    [{ Attachable: true }, "attachable"],
+    [subnet("10.78.0.0/24"), "ipam"],
+  ] as const)
+    assert.match(
+      (await plan(request(more))).join(),
+      new RegExp(`^network shop_back: .* ${keys}, which`),
+    );
+  const { Others } = await deploy(request({ Labels: { ...Labels, team: "a" } }));
+  assert.deepEqual(Others, ["network shop_back"]);
+  assert.equal((await api.get("/networks/shop_back"))["Labels"]?.["team"], "a");
 });
 
 it("a name without a certificate has an address with http", async () => {

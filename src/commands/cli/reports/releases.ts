@@ -1,0 +1,70 @@
+/** `weft releases` */
+import { NotFoundError } from "../../../base/errors.ts";
+import { plainText } from "../../../base/text/plain-text.ts";
+import type { ReleaseAnswer } from "../../../daemon/api/weft/stacks/stack-answers.ts";
+import type { Command } from "../command.ts";
+import {
+  choiceOf,
+  MANAGER_HOST_OPTION,
+  TABLE_FORMAT_OPTION,
+  TABLE_FORMATS,
+} from "../options/common-options.ts";
+import { type OptionTable, readOptions, splitWords } from "../options/options.ts";
+import { askAboutReleases } from "../release-requests.ts";
+import { pathOf, print } from "../release-wait.ts";
+import { UsageError } from "../usage-error.ts";
+import { align } from "./mesh-table.ts";
+
+const OPTIONS = {
+  host: MANAGER_HOST_OPTION,
+  format: TABLE_FORMAT_OPTION,
+} as const satisfies OptionTable;
+
+export const releasesCommand: Command = {
+  summary: "List a stack's releases, and mark the one that runs",
+  operands: "STACK",
+  description: [
+    "Each 'weft deploy' or 'weft rollback' that changes a stack is a release. The managers keep the last ten, and the last good one. A star marks the one that runs. Works on every manager.",
+  ],
+  options: OPTIONS,
+  examples: ["weft releases shop"],
+  async run(words) {
+    const { operands, flags } = splitWords(OPTIONS, words);
+    const [stack, extra] = operands;
+    if (stack === undefined || extra !== undefined) throw new UsageError("expected one stack");
+    const options = readOptions(OPTIONS, { words: flags, env: process.env });
+    const format = choiceOf("format", TABLE_FORMATS, options.format);
+    const path = `${pathOf(stack)}/releases`;
+    const releases = (await askAboutReleases(options.host, path)) as readonly ReleaseAnswer[];
+    if (releases.length === 0)
+      throw new NotFoundError(`'weft deploy' has deployed no stack with the name ${stack}`);
+    print(format === "json" ? [JSON.stringify(releases, undefined, 2)] : releaseTable(releases));
+    return 0;
+  },
+};
+
+export function releaseTable(releases: readonly ReleaseAnswer[]): readonly string[] {
+  const rows = releases.map((release) =>
+    [
+      `${release.Number}${release.Runs ? " *" : ""}`,
+      `${release.CreatedAt.slice(0, 16).replace("T", " ")} UTC`,
+      release.User || "-",
+      release.Files.join(", ") || "-",
+      release.Commit ?? "-",
+      resultText(release),
+    ].map((cell) => plainText(cell)),
+  );
+  const table = align([["RELEASE", "TIME", "USER", "FILES", "COMMIT", "RESULT"], ...rows]);
+  if (releases.some(({ Runs }) => Runs)) return table;
+  return [...table, "", "No release runs, because other commands have changed the services."];
+}
+
+function resultText({ Number: number, Result, Repeats, Reason, Failure, Canary }: ReleaseAnswer) {
+  const notes = [
+    number === 0 && "before the first 'weft deploy'",
+    Repeats !== undefined && `rollback to ${Repeats}`,
+    Canary !== undefined && `${Canary} waits for 'weft promote'`,
+    Failure?.IsUndone && "undone",
+  ];
+  return [Result, ...notes].filter(Boolean).join(", ") + (Reason ? ` (${Reason})` : "");
+}

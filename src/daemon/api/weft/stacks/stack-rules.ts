@@ -1,0 +1,50 @@
+/** The refusals of a deploy that concern its stack as a whole. Pure. */
+import { shortList } from "../../../../base/text/short-list.ts";
+import { servicesOfStack } from "../../../../manager/releases/running-release.ts";
+import { releasesOf } from "../../../../manager/store/records/releases.ts";
+import type { Snapshot } from "../../../../manager/store/store.ts";
+import { LABELS } from "../../../../shared/cluster/labels/label-table.ts";
+import type { Service, ServiceSpec } from "../../../../shared/cluster/objects.ts";
+import { sameValue } from "../../../../shared/cluster/same-value.ts";
+import { canonicalSource, writtenMountsOf } from "../../../../shared/cluster/volumes/twin-tasks.ts";
+import type { DeployRequest } from "./stack-request.ts";
+
+/** Two files of one directory get the same stack's name, and one of them must not replace or prune the other. */
+export function otherFilesRefusals(snapshot: Snapshot, request: DeployRequest): readonly string[] {
+  const { stack, origin, specs, prunes, inactive } = request;
+  const services = servicesOfStack(snapshot, stack);
+  if (request.isNamed || origin.files.length === 0 || services.size === 0) return [];
+  const fix = `Confirm it with --stack ${stack}, or name another stack with that option`;
+  const files = releasesOf(snapshot, stack).at(-1)?.files ?? [];
+  if (files.length > 0) {
+    if (sameValue(files.toSorted(), origin.files.toSorted())) return [];
+    return [`stack ${stack}: it was last deployed from ${files.join(" and ")}. ${fix}`];
+  }
+  // Docker's commands record no files.
+  const names = [...specs.map(({ name }) => name), ...inactive];
+  if (!prunes || names.some((name) => services.has(name))) return [];
+  const all = shortList([...services.keys()].toSorted());
+  return [`stack ${stack}: --prune would remove all its services, ${all}. ${fix}`];
+}
+
+/** A renamed service would write the same files as its earlier self, or wait for it. A held one runs no task. */
+export function sharedMountRefusals(
+  specs: readonly ServiceSpec[],
+  left: readonly Service[],
+): readonly string[] {
+  const mounts = ({ taskTemplate }: ServiceSpec, source: string) =>
+    taskTemplate.containerSpec.mounts?.some((mount) => canonicalSource(mount) === source);
+  return left
+    .filter(({ spec }) => LABELS.hold.of(spec.labels) === "false")
+    .flatMap(({ spec: { name, taskTemplate } }) =>
+      writtenMountsOf(taskTemplate)
+        .map(canonicalSource)
+        .flatMap((source) => {
+          const user = specs.find((spec) => mounts(spec, source));
+          return user
+            ? `service ${name}: it has left the file, and writes ${source}, which ${user.name} mounts. Remove it with --prune, or put it back into the file`
+            : [];
+        })
+        .slice(0, 1),
+    );
+}
