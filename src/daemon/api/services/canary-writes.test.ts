@@ -10,7 +10,7 @@ import type { Payload, ServiceSpec, Task, TaskSpec } from "../../../shared/clust
 import { canaryPercentOf } from "../../../shared/cluster/services/canary.ts";
 import { registryAuthFor } from "../../../shared/cluster/services/registry-auth.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { testApi } from "../testing/test-api.ts";
+import { testApi, textOf } from "../testing/test-api.ts";
 import { promoteCanary } from "./canary-writes.ts";
 import { rollBackService, updateService } from "./service-writes.ts";
 
@@ -302,6 +302,25 @@ test("an update that an earlier version has completed does not wait again", asyn
 
 describe("the API", () => {
   const api = testApi();
+
+  test("says that a database gets no canary, and does not warn of its order", async () => {
+    const Mounts = [{ Type: "volume", Source: "rows", Target: "/data" }];
+    const spec = {
+      Name: "db",
+      Labels: { [LABELS.canary.name]: "5%" },
+      TaskTemplate: { ContainerSpec: { Image: "postgres", Mounts } },
+      UpdateConfig: { Order: "start-first" },
+    };
+    const id = textOf((await api.post("/services/create", spec))["ID"]);
+    const { store } = api.backend;
+    const stored = () => store.view().get("service", id) ?? assert.fail();
+    await store.update((tx) => tx.put("service", { ...stored(), declaredMounts: ["/data"] }));
+    const { Warnings } = await api.post(
+      `/services/db/update?version=${stored().version.index}`,
+      spec,
+    );
+    assert.match(JSON.stringify(Warnings), /^\["db is a database, [^"]* has no canary[^"]*"\]$/);
+  });
 
   test("refuses services that cannot run a canary", async () => {
     const ContainerSpec = { Image: "nginx" };
