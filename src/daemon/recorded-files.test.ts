@@ -34,6 +34,7 @@ const CONTENTS = {
   b64dbb66: WITH_ROUTE_AND_VOLUME,
   "36c1e93e": WITH_ROUTE_AND_VOLUME,
   c69c986a: WITH_ROUTE_AND_VOLUME,
+  db3dace3: WITH_ROUTE_AND_VOLUME,
 };
 
 for (const [commit, expected] of Object.entries(CONTENTS)) {
@@ -121,16 +122,26 @@ test("the store of 0.5.0 gives its volume policy, and the first use of a copy", 
   assert.match(claim?.firstUse ?? "", /^2027-/);
 });
 
-test("a worker's records of 0.7.0 are read whole, and written so that 0.7.0 reads them", async (t) => {
+test("a worker's records of 0.7.0 are read whole", (t) => {
   const path = join(copied(t, "c69c986a"), "volumes.json");
-  const stored = () => JSON.parse(readFileSync(path, "utf8"));
-  const recorded = stored();
+  const recorded = JSON.parse(readFileSync(path, "utf8"));
   const file = readCopyFile(path);
   assert.ok(file);
   assert.deepEqual(file.records.map(encodeRecord), recorded.copies);
   assert.equal(file.records[0]?.writers[0]?.service, "db");
+});
+
+test("a worker's records of 0.8.0 are read whole, and written so that 0.8.0 reads them", async (t) => {
+  const path = join(copied(t, "db3dace3"), "volumes.json");
+  const stored = () => JSON.parse(readFileSync(path, "utf8"));
+  const recorded = stored();
+  const file = readCopyFile(path) ?? assert.fail();
+  assert.deepEqual(
+    file.records.map(({ volume, writers }) => `${volume} ${writers[0]?.service}`),
+    ["/var/lib/files db", "data db"],
+  );
   await writeCopyFile(path, file);
-  assert.deepEqual(stored(), { ...recorded, fromImages: [] });
+  assert.deepEqual(stored(), recorded);
 });
 
 function copied(t: TestContext, commit: string): string {

@@ -14,6 +14,7 @@ import { Lab } from "../../lab/lab.ts";
 
 const STATE = ["store", "certificates", "node.json", "agent", "keeper"];
 const RUNNING = ["/run/weft/gossip-keys.json", "/run/weft/datapath.json"];
+const BOUND = "/var/lib/files";
 
 const [commit = "HEAD"] = process.argv.slice(2);
 const target = new URL(`${commit}/`, import.meta.url).pathname;
@@ -31,7 +32,9 @@ for (const [name, address] of [
   const port = ["--publish=8081:80", `--label=weft.publish.address=${address}`];
   await swarm.docker("service", "create", "-d", `--name=${name}`, "--replicas=0", ...port, "nginx");
 }
-await swarm.create("db", "--mount=src=data,dst=/data", "--constraint=node.role==worker", "nginx");
+await swarm.host(2).execOk(["sh", "-c", `mkdir ${BOUND} && touch ${BOUND}/rows`]);
+const mounts = ["--mount=src=data,dst=/data", `--mount=type=bind,src=${BOUND},dst=/files`];
+await swarm.create("db", ...mounts, "--constraint=node.role==worker", "nginx");
 await swarm.meshApplied();
 const { manager } = swarm;
 await manager.execOk([version.program, "volume", "policy", "stay"]);
