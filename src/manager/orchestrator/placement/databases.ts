@@ -95,7 +95,7 @@ function declaredMountsOf(snapshot: Snapshot, service: Service): readonly string
   return [...new Set(targets)].sort();
 }
 
-/** Where a database has its files. Undefined for other services. */
+/** The storage of a database's files. Undefined for other services. */
 function storageOf(snapshot: Snapshot, service: Service): Orchestration["database"] {
   const { id, spec } = service;
   if (isJob(spec) || !followsVolumes(spec.labels)) return undefined;

@@ -84,7 +84,7 @@ function rivalsOf(snapshot: Snapshot, service: Service, spec: TaskSpec): readonl
   );
 }
 
-/** The rival's tasks that would be a database on the same shared storage. Several replicas in one directory are none. */
+/** The rival's tasks that would be a database on the same shared storage. Replicas that share a directory do not count. */
 function onSameShare(snapshot: Snapshot, { id, spec }: Service, task: Task): readonly Task[] {
   const isAlone = ({ source = "" }: Mount) =>
     spec.mode.replicated?.replicas === 1 || source.includes(".Task.Slot");

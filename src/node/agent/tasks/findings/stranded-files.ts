@@ -1,6 +1,6 @@
 /**
  * Finds an image's `VOLUME` whose files a mount above or below it has missed. The Engine puts an anonymous volume at that
- * path, which ends with the task. Only a look tells, because a setting such as `PGDATA` may lead the program to the mount.
+ * path, which ends with the task. The node reads the directories, because `PGDATA` or the like may name the mount.
  */
 import { readdir } from "node:fs/promises";
 import { posix } from "node:path";
