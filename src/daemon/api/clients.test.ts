@@ -220,7 +220,6 @@ describe("a setting that an old Engine ignores", () => {
     );
     const fix = "remove it, or update the Engine on n1";
     assert.deepEqual(Warnings, [
-      `Docker Engines before 23 ignore bind-create-src: ${fix}`,
       `Docker Engines before 27 ignore the options of a tmpfs mount: ${fix}`,
       `Docker Engines before 25 ignore the start interval of a health check: ${fix}`,
     ]);

@@ -14,7 +14,7 @@ import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
 import type { TunnelKeys } from "../../shared/protocol/assignment.ts";
 import type { NodeCertificates } from "../../shared/protocol/host-certificates.ts";
 import { concernsCertificates } from "../store/queries/route-certificates.ts";
-import { devicePathsOfService, wantedDevices } from "../store/queries/wanted-devices.ts";
+import { askedOf, devicePathsOfService, wantedDevices } from "../store/queries/wanted-devices.ts";
 import type { Change, Snapshot, Store } from "../store/store.ts";
 import type { Attachments } from "./attachments.ts";
 import { REJOIN_MS_MAX } from "./delay-plan.ts";
@@ -172,7 +172,7 @@ export class NodeUpdates {
       if (this.#certificates !== undefined) session.syncCertificates(this.#certificates);
       session.syncMesh(this.#mesh);
       if (this.#tunnelKeys !== undefined) session.syncTunnelKeys(this.#tunnelKeys);
-      session.syncWantedDevices(this.#devices);
+      session.syncWantedDevices(askedOf(snapshot.get("node", nodeID), this.#devices));
       if (areNetworksDirty || changes.sessions.has(nodeID)) {
         session.syncNetworks(networksShownTo(snapshot, session.overlayIDs));
       }

@@ -11,8 +11,11 @@ import {
   hasVolume,
   isInMemory,
   isSharedOn,
+  mountedVolumesOf,
+  sourceOf,
   writtenVolumesOf,
 } from "../../shared/cluster/volumes/local-volumes.ts";
+import { isComposeService, replacesUnnamed } from "../../shared/cluster/volumes/project-mounts.ts";
 import type { Snapshot } from "../store/store.ts";
 import { type Copy, copiesOf, isUnusable } from "./copies.ts";
 import {
@@ -136,7 +139,12 @@ function* reasonsFor(
     hasUser((user) => user.serviceID === task.serviceID && user.slot !== task.slot) ||
     claims.some((it) => it.service === name && it.slot !== task.slot && hasReplica(snapshot, it));
   // Replicas spread, so that each has its own copy. All readers and jobs need that of a writer.
-  if (isOfReplica && isWritten && (own !== undefined || claims.length === 0)) return;
+  if (isOfReplica && isWritten && (own !== undefined || claims.length === 0)) {
+    // The replicas of a Compose service share a copy, as their containers do in Compose.
+    if (!isComposeService(task.serviceAnnotations.labels)) return;
+    yield "a writer's use";
+  }
+  if (hasUnnamedOn(snapshot, task, volume, node)) yield "another's data";
   if (claims.length > 0) yield "another's data";
   const isListed = hasVolume(node, volume);
   // A running task whose volume the node does not list has one with a plugin or a network address.
@@ -155,6 +163,18 @@ function* reasonsFor(
   if (gathers || hasUser(isOther)) yield "no data";
   // A user may have copied files into it. Without a writer, the replicas of a reader spread.
   if (spareStateOf(node, volume) === "unwritten" && !isWritten && !isOfReplica) yield "no data";
+}
+
+/** Whether the replica has last run on this node with an anonymous volume in this one's place. The node moves those files. */
+function hasUnnamedOn(snapshot: Snapshot, task: Task, volume: string, node: Node): boolean {
+  const { mounts = [] } = task.spec.containerSpec;
+  if (!mounts.some((it) => replacesUnnamed(it) && sourceOf(task, it) === volume)) return false;
+  const last = snapshot
+    .tasksOfService(task.serviceID)
+    .filter(({ slot, status }) => slot === task.slot && status.containerStatus !== undefined)
+    .toSorted((a, b) => a.createdAt.localeCompare(b.createdAt))
+    .at(-1);
+  return last?.nodeID === node.id && !mountedVolumesOf(last).includes(volume);
 }
 
 /** The sources of writable mounts. A damaged service may lack its spec. */

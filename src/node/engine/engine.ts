@@ -19,6 +19,7 @@ import type {
   Ulimit,
 } from "../../shared/cluster/objects.ts";
 import type { ContainerOptions } from "../../shared/cluster/tasks/container-labels.ts";
+import type { PackEntry } from "../../shared/cluster/tasks/packs.ts";
 import type { ContainerNames } from "../../shared/cluster/tasks/task-names.ts";
 import type { PluginRecords } from "../../shared/plugins/network-plugin.ts";
 
@@ -86,6 +87,10 @@ export interface ContainerConfig {
 export interface ContainerMount extends Mount {
   /** A file that Weft has made for this container alone. The Engine may change its SELinux label. */
   readonly isOwnFile?: true;
+  /** Such a file is a directory, which needs the mount points of the mounts in it. */
+  readonly isOwnDirectory?: true;
+  /** The directories and links that a volume gets, because they cannot be mounted. */
+  readonly skeleton?: readonly PackEntry[];
 }
 
 /** A user and a group of the host. */

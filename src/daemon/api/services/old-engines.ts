@@ -38,11 +38,6 @@ const SETTINGS: readonly Setting[] = [
     restricts: true,
   },
   {
-    name: "bind-create-src",
-    since: 23,
-    isSet: inMount(({ bindOptions }) => bindOptions?.["createMountpoint"]),
-  },
-  {
     name: "the options of a tmpfs mount",
     since: 27,
     isSet: inMount(({ tmpfsOptions }) => tmpfsOptions?.["options"]),

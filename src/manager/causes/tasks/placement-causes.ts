@@ -228,6 +228,16 @@ function wordsOf(subject: Subject, obstacle: Obstacle, node: Node): Advice & { r
         reason: `the device ${obstacle.path} is missing`,
         fix: "Connect the device, load its driver, or correct weft.container.devices. Limit a global service to the nodes with the device by a constraint.",
       };
+    case "path":
+      return {
+        reason: `the path ${obstacle.path} is missing, and another node has it`,
+        fix: "Let the task run on that node, or create the path on this one.",
+      };
+    case "project-mounts":
+      return {
+        reason: "the project's mounts need Weft 0.9.0",
+        fix: "Upgrade the node.",
+      };
     case "host-port":
       return {
         reason: `another task has the host-mode port ${obstacle.port}`,

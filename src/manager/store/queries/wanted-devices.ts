@@ -1,11 +1,18 @@
-/** The devices that services name. Every node is asked which of them it has, so that no task fails for the lack of one. */
+/**
+ * The devices that services name, and the paths that Compose services seek. Every node is asked which of them it has.
+ * So no task fails for the lack of a device, or starts on a new directory while another node has the old one.
+ */
 import { onceForEach } from "../../../base/data/memo.ts";
-import type { Service, TaskSpec } from "../../../shared/cluster/objects.ts";
+import { PROJECT_MOUNTS } from "../../../shared/cluster/nodes/node-features.ts";
+import type { Node, Service, TaskSpec } from "../../../shared/cluster/objects.ts";
 import { containerOptionsOf } from "../../../shared/cluster/tasks/container-labels.ts";
+import { soughtPathsOf } from "../../../shared/cluster/volumes/project-mounts.ts";
 import type { Snapshot } from "../store.ts";
 
 /** The answers must fit into a node's description. A node finds out about further devices when a task starts. */
 const WANTED_MAX = 128;
+/** Nodes do not look for a longer path. */
+const LENGTH_MAX = 200;
 /** Only /dev is sure to answer at once. Other file systems may hang. */
 const IN_DEV = /^\/dev\/[!-~]{1,195}$/;
 
@@ -16,17 +23,30 @@ export function devicePathsOf({ containerSpec }: TaskSpec): readonly string[] {
     .filter((path) => IN_DEV.test(path) && !path.includes("/../"));
 }
 
-/** A damaged service may lack its container. */
+/** With the paths that it seeks. A damaged service may lack its container. */
 export function devicePathsOfService({ spec }: Service): readonly string[] {
-  return spec?.taskTemplate?.containerSpec === undefined ? [] : devicePathsOf(spec.taskTemplate);
+  const container = spec?.taskTemplate?.containerSpec;
+  if (container === undefined) return [];
+  const sought = soughtPathsOf(spec.labels ?? {}, container.mounts);
+  return [...devicePathsOf(spec.taskTemplate), ...sought.filter((it) => it.length <= LENGTH_MAX)];
 }
 
-/** Sorted. */
+/** The paths that this node can look for. */
+export function askedOf(node: Node | undefined, paths: readonly string[]): readonly string[] {
+  const looksAnywhere = node?.description?.features?.includes(PROJECT_MOUNTS) === true;
+  return looksAnywhere ? paths : paths.filter((path) => IN_DEV.test(path));
+}
+
+/** Sorted, the devices first. */
 export function wantedDevices(snapshot: Snapshot): readonly string[] {
   return wantedBy(snapshot.list("service"));
 }
 
 const wantedBy = onceForEach((services: readonly Service[]) => {
   const paths = services.flatMap(devicePathsOfService);
-  return [...new Set(paths)].sort().slice(0, WANTED_MAX);
+  const sorted = paths.toSorted();
+  return [...new Set([...sorted.filter((path) => IN_DEV.test(path)), ...sorted])].slice(
+    0,
+    WANTED_MAX,
+  );
 });

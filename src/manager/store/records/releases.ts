@@ -7,6 +7,7 @@ import type {
   Secret,
   ServiceSpec,
 } from "../../../shared/cluster/objects.ts";
+import { packPartOf } from "../../../shared/cluster/tasks/packs.ts";
 import type { Snapshot, Transaction } from "../store.ts";
 import { contentOf, HIDDEN_PREFIX, putRecord, recordID } from "./hidden-secrets.ts";
 
@@ -131,7 +132,7 @@ export function keptPayloadsIn(snapshot: Snapshot, kind: PayloadKind): readonly 
 
 /** Whether the secret is a part of a project's directory. The parts fit only together, so a rollback restores them all. */
 export function isProjectPart({ file }: { readonly file?: FileTarget }): boolean {
-  return file?.name.startsWith("/run/weft/packs/") === true;
+  return packPartOf(file?.name ?? "") !== undefined;
 }
 
 function earlierSpecsOf({ services }: WayBack): readonly ServiceSpec[] {

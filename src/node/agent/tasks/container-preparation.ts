@@ -46,13 +46,14 @@ export class ContainerPreparation {
     this.#onStep("volumes");
     const volumes = await this.#components.volumes.provide(assignment);
     const config = containerConfigOf(task, node, { files, volumes });
+    const mounts = await this.#components.files.withPacks(task, config.mounts);
     this.#onStep("image");
     const image = await this.#image.provide(assignment, node.platform.architecture, signal);
     this.#onStep("networks");
     await this.#provideNetworks(task);
     this.#onStep("container");
     requireSoleWriter(task, this.#components.facts.now.tasks.values());
-    return { ...config, image };
+    return { ...config, mounts, image };
   }
 
   /** Resolves with the mounts of the task's secrets and configs. */

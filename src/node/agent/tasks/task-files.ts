@@ -10,10 +10,17 @@ import { InvalidParameterError, UnavailableError } from "../../../base/errors.ts
 import type { Logger } from "../../../base/logger.ts";
 import { Serial } from "../../../base/serial.ts";
 import type { FileTarget, Task } from "../../../shared/cluster/objects.ts";
+import {
+  decodePack,
+  packKeyOf,
+  packPartOf,
+  privateEntriesOf,
+} from "../../../shared/cluster/tasks/packs.ts";
 import { expandPayload, type ReadPayload } from "../../../shared/cluster/tasks/payload-template.ts";
 import type { TemplateNode } from "../../../shared/cluster/tasks/template.ts";
 import type { Payloads } from "../../../shared/protocol/assignment.ts";
 import type { ContainerMount, Engine, FileOwner } from "../../engine/engine.ts";
+import { ownMount, unpack, withPack } from "./task-packs.ts";
 
 const DIRECTORY_MODE = 0o700;
 const PERMISSIONS = 0o777;
@@ -72,13 +79,32 @@ export class TaskFiles {
     const directory = join(this.#directory, task.id);
     if (await exists(join(directory, ENDED))) await this.#remove(task.id);
     if (!(await exists(directory))) await this.#write(directory, files, { task, node });
-    return files.map(({ kind, entry, target }) => ({
-      type: "bind",
-      source: join(directory, entry),
-      target: posix.resolve(kind === "secret" ? "/run/secrets" : "/", target.name),
-      readOnly: true,
-      isOwnFile: true,
-    }));
+    return files
+      .filter((file) => !isPart(file))
+      .map(({ kind, entry, target }) =>
+        ownMount(
+          join(directory, entry),
+          posix.resolve(kind === "secret" ? "/run/secrets" : "/", target.name),
+        ),
+      );
+  }
+
+  /** Replaces the mounts that name a pack by those of its files. Call it after `provide`. */
+  async withPacks(
+    task: Task,
+    mounts: readonly ContainerMount[],
+  ): Promise<readonly ContainerMount[]> {
+    const directory = join(this.#directory, task.id);
+    let result = mounts;
+    for (const [key, parts] of packsAmong(filesOf(task))) {
+      const pack = {
+        source: unpackedIn(directory, parts),
+        entries: await readPack(directory, parts),
+      };
+      for (const mount of mounts.filter((each) => packKeyOf(each) === key))
+        result = withPack(result, mount, pack);
+    }
+    return result;
   }
 
   /** The task's secrets as it reads them. Undefined if they are gone. A later `release` waits for this. */
@@ -87,8 +113,17 @@ export class TaskFiles {
     if (secrets.length === 0) return [];
     const directory = join(this.#directory, task.id);
     const read = ({ entry }: TaskFile) => readFile(join(directory, entry), "utf8");
-    const readAll = async () =>
-      (await exists(join(directory, ENDED))) ? undefined : await Promise.all(secrets.map(read));
+    const readPrivate = async (parts: readonly TaskFile[]) =>
+      privateEntriesOf(await readPack(directory, parts)).flatMap((entry) =>
+        entry.kind === "file" ? Buffer.from(entry.data).toString("utf8") : [],
+      );
+    const readAll = async () => {
+      if (await exists(join(directory, ENDED))) return undefined;
+      const plain = secrets.filter((file) => !isPart(file)).map(read);
+      return (
+        await Promise.all([...plain, ...Array.from(packsAmong(secrets).values(), readPrivate)])
+      ).flat();
+    };
     return await this.#removals.run(readAll).catch(() => undefined);
   }
 
@@ -148,6 +183,13 @@ export class TaskFiles {
       const content = contents[index] as Uint8Array;
       await writeOne(join(unfinished, file.entry), file.target, content, root);
     }
+    for (const parts of packsAmong(files).values()) {
+      const owner = ownerOnHost((parts[0] as TaskFile).target, root);
+      await unpack(await readPack(unfinished, parts), unpackedIn(unfinished, parts), {
+        owner,
+        root,
+      });
+    }
     await rename(unfinished, directory);
   }
 
@@ -190,13 +232,37 @@ function filesOf(task: Task): readonly TaskFile[] {
   );
 }
 
+function isPart({ target }: TaskFile): boolean {
+  return packPartOf(target.name) !== undefined;
+}
+
+/** The parts of each pack, in their order. */
+function packsAmong(files: readonly TaskFile[]): ReadonlyMap<string, readonly TaskFile[]> {
+  const numberOf = ({ target }: TaskFile) => packPartOf(target.name)?.number ?? 0;
+  const parts = files.filter(isPart).toSorted((a, b) => numberOf(a) - numberOf(b));
+  return Map.groupBy(parts, ({ target }) => packPartOf(target.name)?.key ?? "");
+}
+
+async function readPack(directory: string, parts: readonly TaskFile[]) {
+  const contents = await Promise.all(parts.map(({ entry }) => readFile(join(directory, entry))));
+  return decodePack(Buffer.concat(contents));
+}
+
+function unpackedIn(directory: string, [first]: readonly TaskFile[]): string {
+  return join(directory, `${first?.entry}.unpacked`);
+}
+
+function ownerOnHost({ uid, gid }: FileTarget, root: FileOwner): FileOwner {
+  return { uid: root.uid + ownerOf(uid), gid: root.gid + ownerOf(gid) };
+}
+
 async function writeOne(
   path: string,
   target: FileTarget,
   content: Uint8Array,
   root: FileOwner,
 ): Promise<void> {
-  const [uid, gid] = [root.uid + ownerOf(target.uid), root.gid + ownerOf(target.gid)];
+  const { uid, gid } = ownerOnHost(target, root);
   const file = await open(path, "wx", 0o600);
   try {
     await file.writeFile(content);

@@ -73,6 +73,7 @@ import { demultiplex, terminalLines } from "./log-frames.ts";
 import { PlaceholderNetworks } from "./placeholder-networks.ts";
 import { legacyPluginNames, PLUGIN_DIRECTORIES, type PluginDirectories } from "./plugin-address.ts";
 import { readPluginRecords } from "./plugin-records.ts";
+import { ProjectMounts } from "./project-mounts.ts";
 
 /** The Engine's refusal to start a container whose network was pruned. */
 const NETWORK_LOST = /\bnetwork \S+ not found/;
@@ -119,6 +120,7 @@ export class DockerEngine implements Engine {
   readonly #networks: PlaceholderNetworks;
   readonly #images: ImagePulls;
   readonly #events: ContainerEvents;
+  readonly #projectMounts: ProjectMounts;
   readonly #looks: DirectoryLooks;
   readonly #hosts: HostsFiles | undefined;
   /** Containers that this process has completed and not started yet. */
@@ -151,6 +153,7 @@ export class DockerEngine implements Engine {
     this.#looks = new DirectoryLooks(clock);
     this.#client = new EngineClient(init);
     this.#networks = new PlaceholderNetworks(this.#client);
+    this.#projectMounts = new ProjectMounts(this.#client, () => this.containerRoot());
     this.#images = new ImagePulls(this.#client, clock);
     this.imageStore = new EngineImages(this.#client);
     this.#events = new ContainerEvents(this.#client, clock);
@@ -389,12 +392,14 @@ export class DockerEngine implements Engine {
     }));
     const ordered = inOrder(networks, (name) => this.#networks.isInternal(name));
     const config = networks.length === 0 ? requested : { ...requested, networks: ordered };
+    await this.#projectMounts.beforeCreation(config);
     const containerID = await this.#createOrAdopt(
       (await this.#hosts?.createEmpty(config)) ?? config,
     );
     try {
       await this.#connect(containerID, config.networks?.slice(1) ?? []);
       await this.#writeHosts(containerID, config);
+      await this.#projectMounts.afterCreation(config);
     } catch (error) {
       // A task with a container counts as prepared, and an update would stop the serving task for it.
       await this.remove(containerID);

@@ -16,6 +16,11 @@ export class FakeDirectories {
     this.#stacks.set(path, [{ ...this.newDisk(hasFiles), mountPoint: "/" }]);
   }
 
+  /** A look at any other unknown path has no facts. */
+  lack(path: string): void {
+    this.#stacks.set(path, [{ storage: "absent", identity: "", mountPoint: "/" }]);
+  }
+
   newDisk(hasFiles = false): Directory {
     return { storage: "disk", identity: this.newIdentity(), mountPoint: "", hasFiles };
   }

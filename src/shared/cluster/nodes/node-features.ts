@@ -7,6 +7,9 @@ export const FILE_CHECKS = "file-checks";
 /** The node runs the tasks of `weft run`. One of 0.8.0 does not. */
 export const ONE_OFF_TASKS = "one-off-tasks";
 
+/** The node gives a Compose project's mounts their meaning (`volumes/project-mounts.ts`), and reads packs. One of 0.8.0 does not. */
+export const PROJECT_MOUNTS = "project-mounts";
+
 /** The features that a node lists in its description. Every node has the first three, but managers of earlier releases ask for them. */
 export const NODE_FEATURES: readonly string[] = [
   "volume-policy",
@@ -15,4 +18,5 @@ export const NODE_FEATURES: readonly string[] = [
   COPY_RECORDS,
   FILE_CHECKS,
   ONE_OFF_TASKS,
+  PROJECT_MOUNTS,
 ];

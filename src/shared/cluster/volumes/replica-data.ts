@@ -2,6 +2,7 @@
 import { shortList } from "../../../base/text/short-list.ts";
 import type { ServiceSpec } from "../objects.ts";
 import { followsVolumes, isLocalVolume } from "./local-volumes.ts";
+import { isComposeService } from "./project-mounts.ts";
 
 /** Empty if the remark was already true of the spec `before`. */
 export function replicaDataRemarks(spec: ServiceSpec, before?: ServiceSpec): readonly string[] {
@@ -13,9 +14,10 @@ export function replicaDataRemarks(spec: ServiceSpec, before?: ServiceSpec): rea
   ];
 }
 
-/** The user of a cache, or of a name for each task, expects separate data. */
+/** The user of a cache, or of a name for each task, expects separate data. Those of a Compose service share theirs. */
 function volumesOfReplicas({ mode, labels, taskTemplate }: ServiceSpec): readonly string[] {
-  if ((mode.replicated?.replicas ?? 1) < 2 || !followsVolumes(labels)) return [];
+  if ((mode.replicated?.replicas ?? 1) < 2 || !followsVolumes(labels) || isComposeService(labels))
+    return [];
   const names = (taskTemplate.containerSpec.mounts ?? [])
     .filter((mount) => isLocalVolume(mount) && mount.readOnly !== true)
     .map(({ source = "" }) => source)

@@ -17,6 +17,7 @@ import {
   serviceSpec,
   type VolumePlace,
 } from "../../../../shared/cluster/objects.ts";
+import { isComposeService } from "../../../../shared/cluster/volumes/project-mounts.ts";
 import { createPayload } from "../../payloads/payload-writes.ts";
 import { withPin } from "../../services/image-pins.ts";
 import { createService } from "../../services/service-writes.ts";
@@ -119,7 +120,7 @@ export function createParts(tx: Transaction, route: MoveRoute, init: PartsInit):
 
 /** Its task is rejected if the node cannot get the user's image, or lacks the path of a bind mount. */
 function fetcherOf(
-  { spec: { taskTemplate } }: Service,
+  { spec: { taskTemplate, labels } }: Service,
   place: VolumePlace,
   name: string,
 ): ServiceSpec {
@@ -127,7 +128,9 @@ function fetcherOf(
   const Mounts = mounts
     .filter(
       ({ type, source, bindOptions }) =>
-        type === "bind" && !source?.includes("{{") && !bindOptions?.createMountpoint,
+        type === "bind" &&
+        !source?.includes("{{") &&
+        (!bindOptions?.createMountpoint || isComposeService(labels)),
     )
     .map(({ source, target }) => ({
       Type: "bind",

@@ -1,0 +1,139 @@
+/** Does for a container's mounts what Compose and a project's directory would do, and the Engine does not. */
+import { mkdir, rename, stat } from "node:fs/promises";
+import { posix } from "node:path";
+import { Serial } from "../../../base/serial.ts";
+import { TASK_NAME_LABEL } from "../../../shared/cluster/engine-labels.ts";
+import {
+  replacesDirectory,
+  replacesUnnamed,
+} from "../../../shared/cluster/volumes/project-mounts.ts";
+import {
+  decoder,
+  labels,
+  list,
+  object,
+  optionalNumber,
+  text,
+} from "../../../shared/docker/fields.ts";
+import type { ContainerConfig, ContainerMount, FileOwner } from "../engine.ts";
+import type { EngineClient } from "./engine-client.ts";
+import { inspectVolume, isAnonymous } from "./engine-volumes.ts";
+import {
+  isEmpty,
+  makePoints,
+  mountsInside,
+  openNewVolume,
+  pointsOf,
+  removeEarlierPoints,
+} from "./mount-points.ts";
+
+const SERVICE_LABEL = "com.docker.swarm.service.id";
+
+const decodeRows = decoder(
+  list(
+    object({
+      Created: optionalNumber,
+      Labels: labels,
+      Mounts: list(object({ Name: text, Driver: text, Source: text, Destination: text })),
+    }),
+  ),
+);
+
+export class ProjectMounts {
+  readonly #client: EngineClient;
+  readonly #containerRoot: () => Promise<FileOwner>;
+  /** One container must not remove the mount points that another one has just made. */
+  readonly #volumes = new Serial();
+
+  constructor(client: EngineClient, containerRoot: () => Promise<FileOwner>) {
+    this.#client = client;
+    this.#containerRoot = containerRoot;
+  }
+
+  async beforeCreation(config: ContainerConfig): Promise<void> {
+    for (const mount of config.mounts) {
+      if (replacesUnnamed(mount)) await this.#takeEarlierFiles(config, mount);
+      if (mount.bindOptions?.createMountpoint === true) await createSource(mount);
+    }
+  }
+
+  async afterCreation(config: ContainerConfig): Promise<void> {
+    for (const mount of config.mounts) {
+      if (replacesDirectory(mount)) await this.#volumes.run(() => this.#prepare(config, mount));
+      else if (mount.isOwnDirectory)
+        await makePoints(mount.source ?? "", await pointsOf(mount, config.mounts));
+    }
+  }
+
+  async #prepare({ mounts, user = "" }: ContainerConfig, mount: ContainerMount): Promise<void> {
+    const { source = "" } = mount;
+    const { files } = (await inspectVolume(this.#client, source)) ?? {};
+    if (files === undefined) return;
+    const root = await this.#containerRoot();
+    const [, uid = 0, gid = 0] = /^(\d+)(?::(\d+))?/.exec(user) ?? [];
+    const owner = { uid: root.uid + Number(uid), gid: root.gid + Number(gid) };
+    await openNewVolume(files.path, { owner, root });
+    const points = await pointsOf(mount, mounts);
+    const mounted = await this.#mountPointsIn(source);
+    await removeEarlierPoints(files.path, points, (path) => mounted.has(path));
+    await makePoints(files.path, points, owner);
+  }
+
+  /** The removal of a mount point would take the file from a running container. */
+  async #mountPointsIn(volume: string): Promise<ReadonlySet<string>> {
+    const rows = await this.#rows({ volume: [volume], status: ["created", "running", "paused"] });
+    const paths = rows.flatMap(({ Mounts }) => {
+      const mounts = Mounts.map(({ Name, Destination }) => ({ name: Name, target: Destination }));
+      const outers = mounts.filter(({ name }) => name === volume);
+      return outers.flatMap((outer) => [...mountsInside(outer, mounts).keys()]);
+    });
+    return new Set(paths);
+  }
+
+  /** Moves the files of the replica's last anonymous volume into the named one, while that is empty. */
+  async #takeEarlierFiles(config: ContainerConfig, mount: ContainerMount): Promise<void> {
+    const replicaOf = (task = "") => task.slice(0, task.lastIndexOf("."));
+    const rows = await this.#rows({
+      label: [`${SERVICE_LABEL}=${config.labels[SERVICE_LABEL]}`],
+      status: ["running", "paused", "exited"],
+    });
+    const earlier = rows
+      .filter(({ Labels }) => replicaOf(Labels[TASK_NAME_LABEL]) === replicaOf(config.name))
+      .toSorted((a, b) => (b.Created ?? 0) - (a.Created ?? 0))
+      .flatMap(({ Mounts }) => Mounts)
+      .find(
+        ({ Name, Destination }) =>
+          isAnonymous(Name) && posix.resolve("/", Destination) === posix.resolve("/", mount.target),
+      );
+    if (earlier?.Driver !== "local") return;
+    const { source: Name = "", volumeOptions } = mount;
+    const pathOf = async (name: string) =>
+      decodePath(await this.#client.call("GET", `/volumes/${name}`)).Mountpoint;
+    const from = await pathOf(earlier.Name);
+    // The Engine accepts a volume that exists.
+    await this.#client.call("POST", "/volumes/create", {
+      body: { Name, Labels: volumeOptions?.labels },
+    });
+    const to = await pathOf(Name);
+    if (!(await isEmpty(to))) return;
+    // An interrupted attempt may have left no directory.
+    await mkdir(from, { recursive: true });
+    if (await isEmpty(from)) return;
+    await rename(from, to);
+    await mkdir(from);
+  }
+
+  async #rows(filters: Readonly<Record<string, readonly string[]>>) {
+    const query = { all: true, filters: JSON.stringify(filters) };
+    return decodeRows(await this.#client.call("GET", "/containers/json", { query }));
+  }
+}
+
+const decodePath = decoder(object({ Mountpoint: text }));
+
+/** Engines before 23 ignore `CreateMountpoint`. The Engine reports a path that cannot be made. */
+async function createSource({ source = "" }: ContainerMount): Promise<void> {
+  await stat(source)
+    .catch(() => mkdir(source, { recursive: true, mode: 0o755 }))
+    .catch(() => undefined);
+}

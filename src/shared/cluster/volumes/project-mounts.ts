@@ -1,0 +1,49 @@
+/** The marks that `weft deploy` puts on services and mounts, so that they keep the meaning that Compose gives them. Pure. */
+import { posix } from "node:path";
+import type { Labels, Mount, ServiceSpec } from "../objects.ts";
+
+/** Label of a service that was converted from a Compose file and has mounts, with its key in that file. */
+export const COMPOSE_SERVICE_LABEL = "com.docker.compose.service";
+
+/** Label of a volume that replaces a writable directory of the project, with that directory's path. */
+export const DIRECTORY_LABEL = "weft.project.directory";
+
+/** Label of a volume that replaces one without a name, with its path in the container. */
+export const UNNAMED_LABEL = "weft.project.unnamed";
+
+export function isComposeService(labels: Labels): boolean {
+  return labels[COMPOSE_SERVICE_LABEL] !== undefined;
+}
+
+export function replacesDirectory({ volumeOptions }: Mount): boolean {
+  return volumeOptions?.labels?.[DIRECTORY_LABEL] !== undefined;
+}
+
+export function replacesUnnamed({ volumeOptions }: Mount): boolean {
+  return volumeOptions?.labels?.[UNNAMED_LABEL] !== undefined;
+}
+
+/** The spec with each of these mounts that replaces an unnamed volume, unless the spec has another source for its path. */
+export function withUnnamedVolumes(spec: ServiceSpec, others: readonly Mount[]): ServiceSpec {
+  if (!others.some(replacesUnnamed)) return spec;
+  const { containerSpec } = spec.taskTemplate;
+  const pathOf = ({ target }: Mount) => posix.resolve("/", target);
+  const byPath = new Map((containerSpec.mounts ?? []).map((mount) => [pathOf(mount), mount]));
+  for (const mount of others.filter(replacesUnnamed)) {
+    const { type = "volume", source } = byPath.get(pathOf(mount)) ?? {};
+    if (type === "volume" && source === undefined) byPath.set(pathOf(mount), mount);
+  }
+  const mounts = [...byPath.values()];
+  return {
+    ...spec,
+    taskTemplate: { ...spec.taskTemplate, containerSpec: { ...containerSpec, mounts } },
+  };
+}
+
+/** The sources that a Compose service gets from a node that has them. Only if no node has one, its node creates it. */
+export function soughtPathsOf(labels: Labels, mounts: readonly Mount[] = []): readonly string[] {
+  if (!isComposeService(labels)) return [];
+  return mounts.flatMap(({ source = "", bindOptions }) =>
+    bindOptions?.createMountpoint === true && !source.includes("{{") ? source : [],
+  );
+}
