@@ -137,7 +137,7 @@ function reasonOf(path: string, error: unknown): unknown {
  * Replaces the file, whose directory is created if it is missing. Only this user can read both. The content and the
  * name are on the disk when it resolves.
  */
-export async function replaceFile(path: string, text: string): Promise<void> {
+export async function replaceFile(path: string, text: string | Uint8Array): Promise<void> {
   try {
     makePrivateDirectory(dirname(path));
     const temporary = `${path}.new`;
@@ -158,7 +158,11 @@ export async function appendToFile(path: string, text: string): Promise<void> {
   if (isNew) await syncEntries(dirname(path));
 }
 
-async function writeSynced(path: string, flags: "w" | "a", text: string): Promise<void> {
+async function writeSynced(
+  path: string,
+  flags: "w" | "a",
+  text: string | Uint8Array,
+): Promise<void> {
   const file = await open(path, flags, 0o600);
   try {
     await file.writeFile(text);

@@ -7,6 +7,8 @@ import { findCompose } from "../compose/compose-program.ts";
 import { convertFiles } from "../compose/convert-files.ts";
 import { formatStack } from "../compose/escapes.ts";
 import { formatFindings } from "../compose/finding-text.ts";
+import { filesLine, pathFinding } from "../compose/path-text.ts";
+import { filesOf } from "../compose/read-files.ts";
 import type { Command } from "./command.ts";
 import { environmentFor } from "./connection/docker-cli.ts";
 import { addressOf, dockerSetting } from "./connection/docker-setting.ts";
@@ -24,7 +26,7 @@ const OPTIONS = {
   "content-dir": {
     kind: "string",
     value: "DIR",
-    help: "write configs and secrets that are given by content or environment to files in this directory",
+    help: "write packed directories, and configs and secrets that are given by content or environment, to files in this directory",
   },
   strict: { kind: "boolean", help: "print no stack, and fail, if anything is not converted" },
 } as const satisfies OptionTable;
@@ -34,7 +36,7 @@ export const composeCommand: Command = {
   operands: "convert",
   actions: { convert: { options: Object.keys(OPTIONS) } },
   description: [
-    "Prints a stack file for 'docker stack deploy'. Keys that stacks lack, such as depends_on and devices, become Weft's labels. Standard error lists what could not be converted, and what to do about it. If Docker's context is on another machine, a project's file that is mounted read-only becomes a config.",
+    "Prints a stack file for 'docker stack deploy'. Keys that stacks lack, such as depends_on and devices, become Weft's labels. Standard error lists what could not be converted, and what to do about it. If Docker's context is on another machine, the project's relative paths become configs, secrets and volumes.",
     "Docker Compose 2 or later reads the files, and finds them as 'docker compose up' does. The output contains the values of variables, passwords included. Needs no daemon.",
   ],
   options: OPTIONS,
@@ -59,13 +61,11 @@ export const composeCommand: Command = {
       isRemote ? environmentFor({ socketPath: devNull }) : process.env,
     );
     const input = options.file.includes("-") ? await text(process.stdin) : "";
-    const { stack, files, findings, warnings } = await convertFiles({
-      compose,
-      options,
-      input,
-      isRemote,
-    });
-    process.stderr.write(warnings + formatFindings(findings));
+    const read = await filesOf(compose, options);
+    const converted = await convertFiles({ compose, options, read, input, isRemote });
+    const { stack, files, warnings } = converted;
+    const findings = [...converted.findings, ...converted.paths.map(pathFinding)];
+    process.stderr.write(`${warnings}${filesLine(read)}\n${formatFindings(findings)}`);
     if (options.strict && findings.some(({ kind }) => kind === "unconverted")) {
       throw new InvalidParameterError("some keys are not converted, so --strict prints no stack");
     }

@@ -6,6 +6,7 @@ import { plainText } from "../../base/text/plain-text.ts";
 import type { PlanAnswer, PlanRequest } from "../../daemon/api/weft/stacks/stack-answers.ts";
 import { someOf } from "../../manager/causes/words.ts";
 import { buildImages, untag } from "../deploy/built-images.ts";
+import { type PlannedSource, withPlannedData } from "../deploy/cluster-data.ts";
 import { conversionWarning, planLines, releaseLine } from "../deploy/deploy-text.ts";
 import { filesOf } from "../deploy/release-origin.ts";
 import { readSource, type Source } from "../deploy/stack-source.ts";
@@ -67,7 +68,7 @@ export const deployCommand: Command = {
   summary: "Build and deploy a Compose project or stack file, and wait for it",
   description: [
     "The manager first checks the whole file. Its Engine builds the images. All services then change together, as one release, which the cluster undoes if it fails. The command ends with the verdict of 'weft why', and the app's addresses.",
-    "A project's file that is mounted read-only becomes a config. Other relative paths are refused, and absolute ones are the servers'. Needs Docker's CLI, and for a Compose file Docker Compose.",
+    "A project's relative paths become read-only files of the release, or volumes. Absolute paths are the servers'. Needs Docker's CLI, and for a Compose file Docker Compose.",
   ],
   options: OPTIONS,
   exitStatuses: {
@@ -95,20 +96,23 @@ export const deployCommand: Command = {
     const ending = new Ending("weft deploy");
     const workplace = { environment, directory: privateDirectory(), signal: ending.signal };
     return await ending.guard(async () => {
-      const source = await readSource({ options, input, workplace, warn });
+      const source = await readSource({ options, input, workplace, warn, print });
       const { name: stack, built } = source.stack;
-      const request = await requestOf(options, source);
+      const get = (path: string) => askDaemon(options.host, path);
+      const checking = await withPlannedData(source, { ask: get });
       const ask = (path: string, json: PlanRequest) =>
         askAboutReleases(options.host, `${pathOf(stack)}/${path}`, json);
       // A wrong file is refused before the build, which can take minutes.
-      const plan = checked((await ask("plan", request)) as PlanAnswer);
+      const plan = checked((await ask("plan", await requestOf(options, checking))) as PlanAnswer);
       if (options["dry-run"]) {
-        printPlan(source, plan, built);
+        printPlan(checking, plan, built);
         return EXIT.well;
       }
       if (source.build !== undefined) await buildImages(source.build, options, workplace);
+      const final = await withPlannedData(source, { ask: get, pull: { workplace, warn } });
+      const request = await requestOf(options, final);
       const committed = await ending.commit(stack, () => ask("releases", request));
-      printPlan(source, committed);
+      printPlan(final, committed);
       print([releaseLine(committed)]);
       await untag(unusedBuilds(source, committed), workplace);
       return await followRelease("weft deploy", options.host, { stack, committed, limitMs });
@@ -137,7 +141,7 @@ async function requestOf(options: Options, source: Source): Promise<PlanRequest>
   const { networks, secrets, configs, services, logins } = source.writes;
   if (services.length === 0)
     throw new InvalidParameterError("the file has no service, or only those of other profiles");
-  const { directory, names } = filesOf(options);
+  const { directory, names } = filesOf(source.files);
   return {
     Networks: networks,
     Secrets: secrets,
@@ -171,8 +175,8 @@ function checked(plan: PlanAnswer): PlanAnswer {
 }
 
 /** `unbuilt`: the services whose images a dry run has not built. */
-function printPlan(source: Source, plan: PlanAnswer, unbuilt?: ReadonlySet<string>): void {
-  print([`Stack: ${source.stack.name}`, ...planLines(plan, unbuilt)]);
+function printPlan(source: PlannedSource, plan: PlanAnswer, unbuilt?: ReadonlySet<string>): void {
+  print([...source.dataLines, `Stack: ${source.stack.name}`, ...planLines(plan, unbuilt)]);
   for (const warning of plan.Warnings) warn(`${plainText(warning)}\n`);
   if (source.isConverted) warn(conversionWarning(plan.Services));
 }

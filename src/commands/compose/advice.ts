@@ -1,15 +1,16 @@
 /** Advice for each key of the Compose specification that stacks lack. */
 
 export interface Advice {
-  /** `unconverted`: the stack lacks something that the file asks for. `note`: the stack does it in another way. */
-  readonly kind: "unconverted" | "note";
+  /**
+   * `unconverted`: the stack lacks something that the file asks for. `note`: the stack does it in another way. `cli note`:
+   * a note that holds for `docker stack deploy`, but not for `weft deploy`.
+   */
+  readonly kind: "unconverted" | "note" | "cli note";
   readonly text: string;
 }
 
-export const NEEDLESS = "A stack does not need this";
-
 /** Keys that change nothing in a running container. */
-const NEEDLESS_KEYS = ["app_protocol", "attach", "develop", "expose", "pull_refresh_after"];
+export const NEEDLESS_KEYS = ["app_protocol", "attach", "develop", "expose", "pull_refresh_after"];
 
 const ADVICE: Readonly<Record<string, string>> = {
   annotations: "Services have no annotations. Use labels",
@@ -40,7 +41,6 @@ const ADVICE: Readonly<Record<string, string>> = {
 };
 
 export function adviceFor(key: string): Advice {
-  if (NEEDLESS_KEYS.includes(key)) return { kind: "note", text: NEEDLESS };
   const [, text = "Stack files have no such setting. Remove it"] =
     Object.entries(ADVICE).find(([keys]) => keys.split(" ").includes(key)) ?? [];
   return { kind: "unconverted", text };

@@ -1,6 +1,4 @@
 /** Runs Docker Compose, which reads the files: `.env`, `env_file`, `include`, `extends`, profiles and overrides. */
-import { existsSync } from "node:fs";
-import { delimiter, dirname, join, resolve } from "node:path";
 import { type Json, recordOf } from "../../base/data/decode.ts";
 import { SystemError } from "../../base/errors.ts";
 import { CannotRunError, type ProgramInit, runProgram } from "../../base/process/program.ts";
@@ -20,9 +18,6 @@ export interface ComposeProgram {
   /** Older CLIs and versions of Compose ask the daemon at each start. With a context over SSH, that costs a login. */
   readonly environment: NodeJS.ProcessEnv;
 }
-
-/** Without -f, Compose looks for these in the working directory and above it. */
-const DEFAULT_FILES = ["compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml"];
 
 /** Options of `docker compose`. */
 export interface ComposeOptions {
@@ -83,9 +78,9 @@ export async function readProject(
   {
     flags = [],
     ...init
-  }: Pick<ProgramInit, "environment" | "directory"> & { readonly flags?: readonly string[] } = {},
+  }: Pick<ProgramInit, "environment"> & { readonly flags?: readonly string[] } = {},
 ): Promise<{ readonly project: Json; readonly warnings: string }> {
-  const args = [...words, ...projectFlags(options), "config", "--format", "json", ...flags];
+  const args = [...words, ...projectFlags(options), ...flags, "config", "--format", "json"];
   const { status, stdout, stderr } = await runProgram(name, args, {
     environment,
     ...init,
@@ -96,60 +91,15 @@ export async function readProject(
   return { project: parseProject(stdout), warnings: stderr };
 }
 
-/**
- * The project with its paths as the file has them. `pwd` replaces $PWD. Compose then looks for each `env_file` in its
- * working directory, so it runs in the project's.
- */
-export async function readAsTyped(
-  program: ComposeProgram,
-  options: ComposeOptions,
-  { input, pwd }: { readonly input: string; readonly pwd: string },
-): Promise<Json> {
-  const directory = projectDirectory(options);
-  const absolute = (path: string) => (existsSync(path) ? resolve(path) : path);
-  const moved = {
-    ...options,
-    file: namedFiles(options).map(absolute),
-    "env-file": options["env-file"].map(absolute),
-    "project-directory": options["project-directory"] && directory,
-  };
-  const environment = { ...program.environment, PWD: pwd };
-  const init = { flags: ["--no-path-resolution"], environment, directory };
-  return (await readProject(program, moved, input, init)).project;
-}
-
-/** The files that the user has named, or else the one that Compose finds. */
-export function projectFiles(options: ComposeOptions): readonly string[] {
-  if (namedFiles(options).length > 0) return namedFiles(options);
-  const candidates = DEFAULT_FILES.map((name) => join(projectDirectory(options), name));
-  return candidates.filter((path) => existsSync(path)).slice(0, 1);
-}
-
-function namedFiles({ file }: ComposeOptions): readonly string[] {
-  const { COMPOSE_FILE: files, COMPOSE_PATH_SEPARATOR: separator } = process.env;
-  return file.length > 0 || !files ? file : files.split(separator || delimiter);
-}
-
-export function projectDirectory(options: ComposeOptions): string {
-  const [first] = namedFiles(options);
-  const named =
-    options["project-directory"] ?? (first && existsSync(first) ? dirname(first) : undefined);
-  if (named !== undefined || first !== undefined) return resolve(named ?? ".");
-  for (let directory = process.cwd(); ; directory = dirname(directory)) {
-    if (DEFAULT_FILES.some((name) => existsSync(join(directory, name)))) return directory;
-    if (directory === dirname(directory)) return process.cwd();
-  }
-}
-
 /** Compose does not print the variables behind secrets. It does print those of a service, from the same `.env`. */
 export async function readVariables(
   program: ComposeProgram,
   options: ComposeOptions,
+  directory: string,
   names: readonly string[],
 ): Promise<Json> {
   if (names.length === 0) return {};
   const file = { services: { probe: { image: "probe", environment: [...new Set(names)] } } };
-  const directory = projectDirectory(options);
   const { project } = await readProject(
     program,
     { ...options, file: ["-"], "project-name": "probe", "project-directory": directory },

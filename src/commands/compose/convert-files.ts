@@ -1,17 +1,21 @@
 /** Reads a project from the disk, and converts it. `weft compose convert` and `weft deploy` both begin here. */
-import { statSync } from "node:fs";
-import { isAbsolute, normalize, resolve } from "node:path";
-import { type Json, stringOf } from "../../base/data/decode.ts";
+import { existsSync } from "node:fs";
+import { resolve } from "node:path";
+import { type Json, recordOf, stringOf } from "../../base/data/decode.ts";
 import {
   type ComposeOptions,
   type ComposeProgram,
   dockerCliVersion,
-  readAsTyped,
   readProject,
   readVariables,
 } from "./compose-program.ts";
 import { type Conversion, convertProject, payloadVariables } from "./convert.ts";
-import { bindMountsOf, type OwnMount, withProjectFiles } from "./project-files.ts";
+import { createdPathsOf, hostMountsOf, ownMountsOf } from "./own-mounts.ts";
+import { PathProbe } from "./path-probe.ts";
+import type { OwnMount } from "./path-roles.ts";
+import { type OwnPath, withProjectFiles } from "./project-files.ts";
+import type { ReadFiles } from "./read-files.ts";
+import { routeSecretsOf, withUsedSecrets } from "./route-secrets.ts";
 import type { Finding } from "./section.ts";
 
 export interface FilesInit {
@@ -20,81 +24,88 @@ export interface FilesInit {
     readonly stack: string | undefined;
     readonly "content-dir": string | undefined;
   };
+  readonly read: ReadFiles;
   /** The content of the file `-`. */
   readonly input: string;
   /** Whether the tasks run on other machines than this one, and so lack its paths. */
   readonly isRemote: boolean;
 }
 
-export interface ConvertedFiles extends Conversion {
+export interface ConvertedFiles extends Omit<Conversion, "files"> {
+  /** The contents of configs and secrets that the stack reads, by path. */
+  readonly files: ReadonlyMap<string, string | Buffer>;
   /** As Compose has printed it. */
   readonly project: Json;
   readonly stackName: string;
   /** Compose's own, as for an unset variable. */
   readonly warnings: string;
+  readonly paths: readonly OwnPath[];
+  /** The absolute paths that Compose would create. */
+  readonly createdPaths: readonly string[];
   /** The mounts of this machine's paths that the stack still has. `findings` has them too. */
   readonly refused: readonly Finding[];
 }
 
 export async function convertFiles(init: FilesInit): Promise<ConvertedFiles> {
-  const { compose, options, input } = init;
-  const [{ project, warnings }, cliVersion] = await Promise.all([
+  const { compose, options, read, input } = init;
+  const [{ project: printed, warnings }, cliVersion] = await Promise.all([
     readProject(compose, options, input),
     dockerCliVersion(compose.environment),
   ]);
-  const stackName = options.stack ?? stringOf(project["name"]) ?? "";
-  const own = withProjectFiles(
-    project,
-    init.isRemote ? await ownMountsOf(project, init) : [],
-    stackName,
-  );
-  const directory = options["content-dir"];
-  const contentDirectory =
-    directory === undefined
-      ? undefined
-      : {
-          path: resolve(directory),
-          variables: await readVariables(compose, options, payloadVariables(project)),
-        };
-  const conversion = convertProject(own.project, { cliVersion, stackName, contentDirectory });
-  const { notes, refused } = own;
+  const stackName = options.stack ?? stringOf(printed["name"]) ?? "";
+  const used = withUsedSecrets(printed, await declaredSecrets(printed, init), stackName);
+  const directory = options["content-dir"] && resolve(options["content-dir"]);
+  const mounts = init.isRemote ? await findOwnMounts(used, init) : [];
+  const own = await withProjectFiles(used, mounts, { stack: stackName, directory });
+  const { project, paths, refused } = own;
+  const variables = () => readVariables(compose, options, read.directory, payloadVariables(used));
+  const contentDirectory = directory
+    ? { path: directory, variables: await variables() }
+    : undefined;
+  const conversion = convertProject(project, { cliVersion, stackName, contentDirectory });
   const others = conversion.findings.filter(({ path }) =>
     refused.every((one) => one.path !== path),
   );
   return {
-    ...conversion,
-    findings: [...notes, ...others, ...refused],
-    project,
+    stack: conversion.stack,
+    files: new Map<string, string | Buffer>([...conversion.files, ...own.parts]),
+    findings: [...others, ...refused],
+    project: printed,
     stackName,
     warnings,
+    paths,
+    createdPaths: createdPathsOf(project),
     refused,
   };
 }
 
-/** Compose makes every path absolute. A second reading shows which ones the file has written otherwise. */
-async function ownMountsOf(
+/** Compose leaves out a secret that no service mounts. */
+async function declaredSecrets(
   project: Json,
   { compose, options, input }: FilesInit,
-): Promise<readonly OwnMount[]> {
-  const mounts = bindMountsOf(project);
-  if (mounts.length === 0) return [];
-  // The same directory in a spelling that no file has, so that a path from $PWD stands out.
-  const here = `${process.cwd()}/././.`;
-  const typedMounts = bindMountsOf(await readAsTyped(compose, options, { input, pwd: here }));
-  return mounts.flatMap((mount) => {
-    const { source = "/" } =
-      typedMounts.find(
-        ({ service, target }) => service === mount.service && target === mount.target,
-      ) ?? {};
-    const typed = source.startsWith(here) ? `$PWD${source.slice(here.length)}` : source;
-    return isAbsolute(typed) ? [] : { ...mount, typed, found: examine(normalize(mount.source)) };
-  });
+): Promise<Json> {
+  const secrets = recordOf(project["secrets"]);
+  if (routeSecretsOf(project).every((name) => name in secrets)) return secrets;
+  const all = await readProject(compose, options, input, { flags: ["--all-resources"] });
+  return recordOf(all.project["secrets"]);
 }
 
-/** Follows symbolic links, as a bind mount does. */
-function examine(path: string): OwnMount["found"] {
-  const stats = statSync(path, { throwIfNoEntry: false });
-  if (stats === undefined) return { kind: "missing" };
-  if (!stats.isFile()) return { kind: stats.isDirectory() ? "directory" : "other" };
-  return { kind: "file", bytes: stats.size, isExecutable: (stats.mode & 0o111) !== 0 };
+async function findOwnMounts(
+  project: Json,
+  { compose, options, read, input }: FilesInit,
+): Promise<readonly OwnMount[]> {
+  if (hostMountsOf(project).length === 0) return [];
+  using probe = new PathProbe();
+  const moved = {
+    ...options,
+    file: read.files.map((file) => (existsSync(file) ? probe.moved(file) : file)),
+    "project-directory": options["project-directory"] && probe.moved(read.directory),
+    // `-f` would keep Compose from reading the `.env` that has named the files.
+    "env-file": read.envFiles,
+  };
+  const environment = probe.environment(compose.environment);
+  return await ownMountsOf(project, {
+    project: (await readProject(compose, moved, input, { environment })).project,
+    nameOf: (path) => probe.nameOf(path, read.directory),
+  });
 }

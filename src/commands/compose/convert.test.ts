@@ -91,7 +91,6 @@ describe("a recorded project", () => {
       text,
       /\nNot converted:\n(?: .*\n)* {2}services\.app\.test\.cpuset\n {4}A stack [^\n]+\.\n$/,
     );
-    assert.match(text, /volumes\.data\n.*name the stack shop,/);
     assert.doesNotMatch(text, /hidden|pa\$s/);
   });
 });
@@ -378,12 +377,7 @@ describe("other keys", () => {
     assert.deepEqual(lost, ["web.volumes[/srv]"]);
     assert.deepEqual(
       new Set(notes),
-      new Set([
-        "web.volumes[/private]",
-        "web.volumes[/srv]",
-        "web.volumes[/anonymous]",
-        "volumes.db",
-      ]),
+      new Set(["web.volumes[/private]", "web.volumes[/srv]", "web.volumes[/anonymous]"]),
     );
     assert.match(formatFindings(findings), /Not converted:\n.*\n.*SELinux option Z.*chcon/);
   });
@@ -400,6 +394,20 @@ describe("other keys", () => {
     assert.deepEqual(converted({ web: {} }, more, { ...NEWEST, contentDirectory }).lost, [
       "secrets.b",
     ]);
+  });
+
+  it("labels for a proxy that reads containers, and pull_policy: never, are listed", () => {
+    const { lost } = converted({
+      a: { labels: { "traefik.http.routers.a.rule": "Host(`a.test`)" }, restart: "always" },
+      b: { labels: { caddy_0: "b.test" }, pull_policy: "never", restart: "always" },
+      c: {
+        labels: { "traefik.enable": "false" },
+        build: { context: "." },
+        pull_policy: "never",
+        restart: "always",
+      },
+    });
+    assert.deepEqual(lost, ["a.labels", "b.labels", "b.pull_policy"]);
   });
 
   it("older forms, platform, scale and a disabled health check", () => {

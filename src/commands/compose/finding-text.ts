@@ -9,7 +9,9 @@ const HEADINGS = [
 /** Keys with the same text stand together. Unconverted keys come last, next to the prompt. */
 export function formatFindings(findings: readonly Finding[]): string {
   return HEADINGS.map(([kind, heading]) => {
-    const wanted = findings.filter((finding) => finding.kind === kind);
+    const wanted = findings.filter(
+      (finding) => (finding.kind === "unconverted") === (kind === "unconverted"),
+    );
     const entries = [...Map.groupBy(wanted, ({ text }) => text)].map(([text, same]) => {
       const paths = new Set(same.map(({ path }) => `  ${path}\n`));
       return `${[...paths].join("")}    ${text}.\n`;

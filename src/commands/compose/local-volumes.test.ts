@@ -3,6 +3,7 @@ import { it } from "node:test";
 import type { Json } from "../../base/data/decode.ts";
 import type { Labels } from "../../shared/cluster/objects.ts";
 import { checkLabels } from "../../shared/cluster/testing/label-checks.ts";
+import { isComposeService } from "../../shared/cluster/volumes/project-mounts.ts";
 import { converted } from "./testing/conversion.ts";
 
 const volumes = {
@@ -23,15 +24,16 @@ const lostOf = (services: Record<string, Json>) => converted(services, { volumes
 
 it("a service stays with its local volume, unless the file says otherwise", () => {
   const labelsOf = (web: Json) => converted({ web }, { volumes }).at("services/web/deploy/labels");
+  const mark = { "com.docker.compose.service": "web" };
   for (const source of ["a", "outer", "slots"]) {
-    assert.deepEqual(labelsOf(using(source)), { "weft.volumes": "stay" });
+    assert.deepEqual(labelsOf(using(source)), { ...mark, "weft.volumes": "stay" });
   }
   checkLabels(labelsOf(using("a")) as Labels);
-  assert.equal(labelsOf(using("nfs")), undefined);
-  assert.equal(labelsOf(using("a", { mode: "global" })), undefined);
-  assert.equal(labelsOf({ volumes: [{ type: "volume", target: "/a" }] }), undefined);
+  assert.deepEqual(labelsOf(using("nfs")), mark);
+  assert.deepEqual(labelsOf(using("a", { mode: "global" })), mark);
+  assert.deepEqual(labelsOf({ volumes: [{ type: "volume", target: "/a" }] }), mark);
   const labels = { "weft.failover.after": "0" };
-  assert.deepEqual(labelsOf(using("a", { labels })), labels);
+  assert.deepEqual(labelsOf(using("a", { labels })), { ...mark, ...labels });
 });
 
 it("services that all have one volume in common need no constraint", () => {
@@ -63,20 +65,8 @@ it("a global service shares a local volume only with other global ones", () => {
   assert.deepEqual(lostOf({ x: global, y: global }), []);
 });
 
-it("replicas share a local volume only on one node", () => {
-  assert.deepEqual(lostOf({ x: using("a", { replicas: 2 }) }), ["x.volumes"]);
-  assert.deepEqual(lostOf({ x: { ...using("a", on("node.labels.a==b")), scale: 2 } }), [
-    "x.volumes",
-  ]);
-  assert.deepEqual(lostOf({ x: using("a", { replicas: 2, ...on("node.hostname==n1") }) }), []);
-  const reader = {
-    scale: 2,
-    volumes: [{ type: "volume", source: "a", target: "/a", read_only: true }],
-  };
-  assert.deepEqual(lostOf({ x: using("a"), reader }), []);
-  assert.deepEqual(lostOf({ x: using("nfs slots", { replicas: 2 }) }), []);
-  assert.deepEqual(
-    lostOf({ x: using("a", { replicas: 2, labels: { "weft.volumes": "stay" } }) }),
-    [],
-  );
+it("replicas need no constraint, because their mark makes them share a copy", () => {
+  const { at, lost } = converted({ x: using("a", { replicas: 2 }) }, { volumes });
+  assert.deepEqual(lost, []);
+  assert.ok(isComposeService(at("services/x/deploy/labels") as Labels));
 });

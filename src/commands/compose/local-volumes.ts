@@ -3,7 +3,7 @@
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import type { Labels } from "../../shared/cluster/objects.ts";
 import { isShared } from "../../shared/cluster/tasks/failover.ts";
-import { type Project, replicasOf } from "./project.ts";
+import type { Project } from "./project.ts";
 import type { Section } from "./section.ts";
 
 const ONE_NODE = /^\s*node\.(?:hostname|id)\s*==/i;
@@ -84,20 +84,9 @@ function problemOf(group: readonly User[]): string | undefined {
   const names = group.map(({ key }) => key).join(", ");
   const fix = `Give ${names} ${CONSTRAINT}, or use a volume that all nodes share, as with NFS`;
   if (globals.length > 0) return `A global service gets another volume on each node. ${fix}`;
-  if (group.some(({ service }) => replicasOf(service) > 1 && writes(service))) {
-    return `Replicas on different nodes get different volumes. ${fix}`;
-  }
   const common = group.map(({ volumes }) => volumes).reduce((a, b) => a.intersection(b));
   if (isAlike && common.size > 0) return undefined;
   return `The services may start on different nodes, and then share no files. ${fix}`;
-}
-
-/** Replicas that only read all go to the writer's node. */
-function writes(service: Section): boolean {
-  const isNamed = (mount: Section) => mount.text("type") === "volume" && mount.has("source");
-  return service
-    .list("volumes")
-    .some((mount) => isNamed(mount) && mount.flag("read_only") !== true);
 }
 
 /** Only the constraint that names a node, if there is one. */

@@ -2,9 +2,9 @@
 import type { Json } from "../../base/data/decode.ts";
 import { InvalidParameterError } from "../../base/errors.ts";
 import { parseSize } from "../../shared/cluster/labels/container-values.ts";
+import { packKeyOf } from "../../shared/cluster/tasks/packs.ts";
 import type { DockerCli } from "./docker-cli.ts";
 import { asTemplate, withTemplates } from "./escapes.ts";
-import { isLocalDefinition } from "./local-volumes.ts";
 import { ownName } from "./project.ts";
 import { compact, type Section } from "./section.ts";
 
@@ -15,7 +15,7 @@ const TMPFS_ADVICE =
   "A stack sets only the size of a tmpfs, in bytes. Use a volume for other options";
 
 /** Sources that every node has. */
-const SYSTEM_PATH =
+export const SYSTEM_PATH =
   /^\/(?:$|(?:dev|proc|sys)(?:\/|$)|etc\/localtime$|(?:var\/)?run\/docker\.sock$)/;
 
 export function mountsOf(service: Section, cli: DockerCli): readonly Json[] {
@@ -73,10 +73,11 @@ function bindOptions(mount: Section): Json {
       `The SELinux option ${label} is left out, because services relabel no files. With SELinux, run 'chcon -Rt container_file_t' on the path`,
     );
   }
-  if (!SYSTEM_PATH.test(mount.text("source") ?? "")) {
+  const source = mount.text("source") ?? "";
+  if (!SYSTEM_PATH.test(source) && packKeyOf({ type: "bind", source, target: "" }) === undefined) {
     const text =
       "The path must exist on the task's node, and is not created. Constrain the service to that node, or use a config";
-    mount.noteWhole(text);
+    mount.noteWhole(text, "cli note");
   }
   return bind.copy("propagation");
 }
@@ -89,7 +90,10 @@ function volumeOptions(mount: Section, cli: DockerCli): Json | undefined {
     mount.noteWhole("The SELinux option Z becomes z: other containers may use the volume too");
   }
   if (!mount.has("source")) {
-    mount.noteWhole("Each new task gets an empty volume. Name the volume to keep its data");
+    mount.noteWhole(
+      "Each new task gets an empty volume. Name the volume to keep its data",
+      "cli note",
+    );
     return {};
   }
   const volume = mount.section("volume");
@@ -129,16 +133,6 @@ function sizeOf(option: string): number | undefined {
 
 export function volumeOf(project: string, key: string, volume: Section): Json {
   const name = ownName(project, key, volume);
-  if (isLocalDefinition(volume)) {
-    volume.noteWhole(
-      "The volume lies on one node. Its tasks wait while that node is away or drained",
-    );
-  }
-  if (name === undefined) {
-    volume.noteWhole(
-      `To keep the data of Compose, name the stack ${project}, or give the volume the name ${project}_VOLUME`,
-    );
-  }
   if (volume.flag("external") === true) return compact({ name, external: true });
   return compact({
     name,

@@ -4,7 +4,6 @@ import type { Json } from "../../base/data/decode.ts";
 import { EVERY_ADDRESS } from "../../shared/cluster/labels/address-values.ts";
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import type { Labels } from "../../shared/cluster/objects.ts";
-import { NEEDLESS } from "./advice.ts";
 import { compact, type Section } from "./section.ts";
 
 const LABEL = LABELS.publishAddress.name;
@@ -65,7 +64,7 @@ function readPorts(service: Section, defaultAddress: string | undefined): readon
       from.leaveOut("The port is not published. Write its address as plain IPv4 or IPv6");
       continue;
     }
-    if (from.has("name")) from.note("name", NEEDLESS);
+    from.skip("name");
     const values = {
       target: from.number("target"),
       published: publishedOf(from),

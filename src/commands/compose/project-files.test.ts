@@ -1,84 +1,214 @@
+/** A project's paths, with real directories and Git. */
 import assert from "node:assert/strict";
-import { it } from "node:test";
+import { execFileSync } from "node:child_process";
+import { chmodSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { afterEach, beforeEach, it } from "node:test";
+import { type Json, listOf, recordOf } from "../../base/data/decode.ts";
+import { decodePack } from "../../shared/cluster/tasks/packs.ts";
 import { convertProject } from "./convert.ts";
-import { type OwnMount, withProjectFiles } from "./project-files.ts";
+import { examine } from "./own-paths.ts";
+import { withProjectFiles } from "./project-files.ts";
 import { NEWEST, valueAt } from "./testing/conversion.ts";
 
-const FILE = { kind: "file", bytes: 10, isExecutable: false } as const;
+let directory: string;
+beforeEach(() => {
+  directory = mkdtempSync(join(tmpdir(), "weft-project-"));
+});
+afterEach(() => rmSync(directory, { recursive: true }));
 
-function converted(
-  stack: string,
-  ...mounts: readonly (Partial<OwnMount> & { readonly isWritable?: true })[]
-) {
-  const own = mounts.map((mount, at) => ({
-    service: "db",
-    target: `/${at}`,
-    typed: "./init.sql",
-    source: "/shop/init.sql",
-    found: FILE,
-    ...mount,
-  }));
-  const volumes = [
-    { type: "bind", source: "/etc/localtime", target: "/etc/localtime", read_only: true },
-    ...own.map(({ source, target, isWritable }) => ({
-      type: "bind",
-      source,
-      target,
-      read_only: !isWritable,
-    })),
-  ];
-  const { project, refused } = withProjectFiles(
-    { name: "shop", services: { db: { image: "postgres", volumes } } },
-    own,
-    stack,
+function write(files: Readonly<Record<string, string | Buffer>>, mode = 0o644): void {
+  for (const [name, content] of Object.entries(files)) {
+    const path = join(directory, name);
+    mkdirSync(dirname(path), { recursive: true });
+    writeFileSync(path, content);
+    chmodSync(path, mode);
+    for (let parent = dirname(path); parent.startsWith(directory); parent = dirname(parent))
+      chmodSync(parent, 0o755);
+  }
+}
+
+function track(...names: readonly string[]): void {
+  execFileSync("git", ["init", "--quiet"], { cwd: directory });
+  execFileSync("git", ["add", "--force", "--", ...names], { cwd: directory });
+}
+
+/** Each mount is "SERVICE SOURCE:TARGET[:ro]". */
+async function converted(mounts: readonly string[], { stack = "shop", service: more = {} } = {}) {
+  const own = await Promise.all(
+    mounts.map(async (mount) => {
+      const [, service = "", name = "", target = "", ro] =
+        /^(\w+) (.*?):(.*?)(:ro)?$/.exec(mount) ?? [];
+      const source = join(directory, name);
+      return {
+        service,
+        name,
+        target,
+        source,
+        isReadOnly: ro !== undefined,
+        found: await examine(source),
+      };
+    }),
   );
-  const conversion = convertProject(project, { ...NEWEST, stackName: stack });
+  const services = [...Map.groupBy(own, ({ service }) => service)].map(([key, list]) => {
+    const volumes = list.map(({ source, target }) => ({ type: "bind", source, target }));
+    return [key, { image: "app", volumes, ...more }];
+  });
+  const printed = { name: "shop", services: Object.fromEntries(services) };
+  const result = await withProjectFiles(printed, own, { stack, directory: "/content" });
+  const { stack: json, findings } = convertProject(result.project, { ...NEWEST, stackName: stack });
+  const short = (text: unknown) => String(text).replace(/-[0-9a-f]{6}/, "");
+  const listAt = (path: string): readonly Json[] => listOf(valueAt(json, path)).map(recordOf);
   return {
-    at: (path: string) => valueAt(conversion.stack, path),
-    lost: [...refused, ...conversion.findings.filter(({ kind }) => kind === "unconverted")].map(
+    ...result,
+    listAt,
+    lost: [...result.refused, ...findings.filter(({ kind }) => kind === "unconverted")].map(
       ({ text }) => text,
     ),
+    mountsOf: (key: string) =>
+      listAt(`services/${key}/volumes`).map(
+        ({ source, target, read_only }) =>
+          `${short(source)}:${String(target)}${read_only ? ":ro" : ""}`,
+      ),
+    packed: (name: string) =>
+      decodePack(
+        Buffer.concat(
+          [...result.parts]
+            .filter(([path]) => path.includes(`pack.${name}-`))
+            .map(([, part]) => part),
+        ),
+      ),
   };
 }
 
-it("a read-only file becomes one config, and a script stays executable", () => {
-  const script = {
-    typed: "../init.sql",
-    source: "/init.sql",
-    found: { ...FILE, isExecutable: true },
-  };
-  const { at, lost } = converted("shop", {}, {}, script);
-  const [first = "", second = ""] = Object.keys(at("configs") as object);
-  assert.deepEqual(at("configs"), {
-    [first]: { file: "/shop/init.sql" },
-    [second]: { file: "/init.sql" },
-  });
-  assert.deepEqual(at("services/db/configs"), [
-    { source: first, target: "/0", mode: 0o444 },
-    { source: first, target: "/1", mode: 0o444 },
-    { source: second, target: "/2", mode: 0o555 },
+it("a file becomes one config with its mode, if it is read-only or Git tracks it", async () => {
+  write({ "init.sql": "a", "app.conf": "b" }, 0o664);
+  write({ "run.sh": "c" }, 0o755);
+  track("app.conf");
+  const { listAt, lost, mountsOf } = await converted([
+    "db ./init.sql:/a:ro",
+    "db ./init.sql:/b:ro",
+    "db ./app.conf:/c",
+    "db ./run.sh:/d:ro",
   ]);
-  assert.equal((at("services/db/volumes") as unknown[]).length, 1);
-  assert.deepEqual(lost, []);
+  const configs = listAt("services/db/configs");
+  assert.deepEqual(
+    configs.map(({ mode }) => mode),
+    [0o644, 0o644, 0o644, 0o755],
+  );
+  assert.equal(new Set(configs.map(({ source }) => source)).size, 3);
+  assert.deepEqual([lost, mountsOf("db")], [[], []]);
 });
 
-it("any file's name gives a valid config", () => {
-  for (const typed of ["./.env", "./ü b$.conf", `./${"x".repeat(200)}`, "./_"])
-    assert.deepEqual(converted("s".repeat(50), { typed }).lost, [], typed);
+it("a file that others cannot read makes a secret, which the service's user owns", async () => {
+  write({ "conf/open": "a" });
+  write({ "app.env": "b", "conf/key": "c" }, 0o600);
+  const mounts = ["web ./app.env:/app/.env:ro", "web ./conf:/conf:ro"];
+  const { listAt } = await converted(mounts, { service: { user: "33:34" } });
+  assert.deepEqual(listAt("services/web/configs"), []);
+  assert.deepEqual(
+    listAt("services/web/secrets").map(({ uid, gid, mode }) => [uid, gid, mode]),
+    [
+      ["33", "34", 0o600],
+      ["33", "34", 0o444],
+    ],
+  );
 });
 
-it("each other path is listed with its way out", () => {
-  for (const [mount, text] of [
-    [{ isWritable: true }, /Add :ro/],
-    [{ found: { kind: "directory" } }, /is a directory.* named volume/],
-    [{ found: { kind: "missing" } }, /does not exist/],
-    [{ found: { kind: "other" } }, /no regular file/],
-    [{ found: { ...FILE, bytes: 0 } }, /is empty/],
-    [{ found: { ...FILE, bytes: 1_024_001 } }, /1024000 at most. COPY/],
-  ] as const) {
-    const { lost, at } = converted("shop", mount);
-    assert.match(lost.join(), text);
-    assert.equal(at("configs"), undefined);
+it("a read-only directory is sent whole, with empty and large files, links and empty directories", async () => {
+  const large = Buffer.alloc(2_500_000, Buffer.from([0, 10, 255]));
+  write({ "site/empty": "", "site/sub/large": large, "site/.git/HEAD": "x", solo: "" });
+  mkdirSync(join(directory, "site/void"), { mode: 0o755 });
+  symlinkSync("sub/large", join(directory, "site/link"));
+  const result = await converted(["web ./site:/www:ro", "web ./solo:/solo:ro"]);
+  assert.deepEqual(result.packed("site"), [
+    { kind: "directory", path: ".", mode: 0o755 },
+    { kind: "file", path: "empty", mode: 0o644, data: Buffer.alloc(0) },
+    { kind: "link", path: "link", target: "sub/large" },
+    { kind: "directory", path: "sub", mode: 0o755 },
+    { kind: "file", path: "sub/large", mode: 0o644, data: large },
+    { kind: "directory", path: "void", mode: 0o755 },
+  ]);
+  assert.deepEqual(result.mountsOf("web"), [
+    "/run/weft/packs/site:/www:ro",
+    "/run/weft/packs/solo:/solo:ro",
+  ]);
+  assert.equal(result.listAt("services/web/configs").length, 4);
+});
+
+it("a writable directory is one volume for its writers and readers, whatever a run has put there", async () => {
+  const mounts = ["app ./data:/data", "web ./data:/www:ro"];
+  const before = await converted(mounts);
+  assert.deepEqual(
+    [before.mountsOf("app"), before.mountsOf("web")],
+    [["data:/data"], ["data:/www:ro"]],
+  );
+  write({ "data/base/1": "rows", "data/.gitkeep": "" });
+  track("data/.gitkeep");
+  const after = await converted(mounts);
+  assert.deepEqual(after.project, before.project);
+  assert.deepEqual([after.parts.size, after.paths[0]?.volume?.others], [0, ["base/1"]]);
+});
+
+it("only the tracked files of a writable directory are sent, and lie over its volume", async () => {
+  write({ "conf/sub/app.yml": "a", "conf/sub/state.db": "b", "conf/gone": "c" });
+  track("conf/sub/app.yml", "conf/gone");
+  rmSync(join(directory, "conf/gone"));
+  const { packed, mountsOf, paths } = await converted(["app ./conf:/conf"]);
+  assert.deepEqual(
+    packed("conf").map(({ path }) => path),
+    [".", "sub", "sub/app.yml"],
+  );
+  assert.deepEqual(mountsOf("app"), ["conf:/conf", "/run/weft/packs/conf:/conf/.:ro"]);
+  assert.deepEqual(paths[0]?.volume?.others, ["sub/state.db"]);
+});
+
+it("a writable directory inside another mount is the same volume there, and is never sent", async () => {
+  write({ "site/index": "a", "site/uploads/photo": "b" });
+  const { packed, mountsOf } = await converted([
+    "web ./site:/www:ro",
+    "app ./site/uploads:/uploads",
+    "cdn ./site/uploads/thumbs:/thumbs:ro",
+  ]);
+  assert.deepEqual(
+    packed("site").map(({ path }) => path),
+    [".", "index"],
+  );
+  assert.deepEqual(mountsOf("web").slice(1), [
+    "uploads:/www/uploads:ro",
+    "thumbs:/www/uploads/thumbs:ro",
+  ]);
+  assert.deepEqual(mountsOf("app"), ["uploads:/uploads", "thumbs:/uploads/thumbs"]);
+});
+
+it("any name gives valid objects", async () => {
+  for (const name of [".env", "ü b$.conf", "x".repeat(200), "_"]) {
+    write({ [`files/${name}`]: "a", [`${name}/file`]: "b" });
+    const mounts = [`db ./files/${name}:/a:ro`, `db ./${name}:/b:ro`];
+    assert.deepEqual((await converted(mounts, { stack: "s".repeat(50) })).lost, [], name);
   }
-  assert.deepEqual(converted("shop", { found: { ...FILE, bytes: 1_024_000 } }).lost, []);
+});
+
+it("each other path is refused with its way out", async () => {
+  write({ "app.db": "rows" });
+  symlinkSync("/dev/null", join(directory, "device"));
+  for (const [mount, text] of [
+    ["db ./app.db:/app.db", /Git does not track it.*Add :ro/],
+    ["db ./certs:/certs:ro", /does not exist/],
+    ["db ./device:/device:ro", /no regular file/],
+  ] as const) {
+    const { lost, listAt } = await converted([mount]);
+    assert.match(lost.join(), text);
+    assert.deepEqual(listAt("services/db/configs"), []);
+  }
+});
+
+it("a project sends 1,000 files and 10 MB at most", async () => {
+  write(Object.fromEntries(Array.from({ length: 1_000 }, (_, at) => [`many/${at}`, ""])));
+  write({ one: "a", large: Buffer.alloc(10 * 2 ** 20) });
+  for (const mount of ["a ./many:/many:ro", "a ./large:/large:ro"]) {
+    assert.deepEqual((await converted([mount])).lost, []);
+    await assert.rejects(converted([mount, "b ./one:/one:ro"]), /1000 files or 10 MB\. COPY/);
+  }
 });

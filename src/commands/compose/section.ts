@@ -3,12 +3,14 @@
  * unconverted. So no key is dropped silently, not even one that a later Compose adds.
  */
 import { isRecord, type Json } from "../../base/data/decode.ts";
-import { type Advice, adviceFor } from "./advice.ts";
+import { type Advice, adviceFor, NEEDLESS_KEYS } from "./advice.ts";
 
 export interface Finding extends Advice {
   /** As `services.web.cpuset`, or `services.web.volumes[/data]` for an entry of a list. */
   readonly path: string;
 }
+
+type NoteKind = Exclude<Finding["kind"], "unconverted">;
 
 export class Section {
   readonly #values: ReadonlyMap<string, unknown>;
@@ -103,8 +105,8 @@ export class Section {
     this.#addFinding("unconverted", key, text);
   }
 
-  note(key: string, text: string): void {
-    this.#addFinding("note", key, text);
+  note(key: string, text: string, kind: NoteKind = "note"): void {
+    this.#addFinding(kind, key, text);
   }
 
   /** For keys that the file may lack: Compose adds defaults, and expands short forms such as `data:/data:Z`. */
@@ -112,8 +114,8 @@ export class Section {
     this.#findings.push({ kind: "unconverted", path: this.#path, text });
   }
 
-  noteWhole(text: string): void {
-    this.#findings.push({ kind: "note", path: this.#path, text });
+  noteWhole(text: string, kind: NoteKind = "note"): void {
+    this.#findings.push({ kind, path: this.#path, text });
   }
 
   /** Lists the section as a whole, instead of its keys. */
@@ -125,7 +127,9 @@ export class Section {
 
   /** Includes those of the sections below. Extensions (`x-`) mean nothing to Compose either. */
   findings(): readonly Finding[] {
-    const unread = [...this.#unread].filter((key) => this.has(key) && !key.startsWith("x-"));
+    const unread = [...this.#unread].filter(
+      (key) => this.has(key) && !key.startsWith("x-") && !NEEDLESS_KEYS.includes(key),
+    );
     return [
       ...this.#findings,
       ...unread.map((key) => ({ ...adviceFor(key), path: this.#pathOf(key) })),

@@ -3,6 +3,7 @@ import { isRecord, type Json, recordOf } from "../../base/data/decode.ts";
 import { plainOf } from "../../shared/cluster/labels/label.ts";
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import type { Labels } from "../../shared/cluster/objects.ts";
+import { COMPOSE_SERVICE_LABEL } from "../../shared/cluster/volumes/project-mounts.ts";
 import { adviceFor } from "./advice.ts";
 import { containerLabels } from "./container-options.ts";
 import { becomesJob, deployOf } from "./deploy.ts";
@@ -25,6 +26,8 @@ const UNCHANGED = [
 ];
 /** Compose has applied these already. */
 const APPLIED = ["env_file", "extends", "label_file", "profiles"];
+/** The labels of Traefik and of caddy-docker-proxy. */
+const PROXY_LABEL = /^(?:traefik\.|caddy(?:_\d+)?(?:\.|$))/;
 const PLACEHOLDER = /\{\{-? ?(?:index )?\.(?:Service|Node|Task)\./;
 
 export interface ServiceInit {
@@ -72,6 +75,7 @@ export function serviceOf(project: Project, service: Section, init: ServiceInit)
       labels: withOwnLabels(service.section("deploy"), {
         ...labels,
         ...volumeLabels(project, service),
+        ...(volumes.some(({ type }) => type !== "tmpfs") && { [COMPOSE_SERVICE_LABEL]: key }),
         ...(after.length > 0 && { [LABELS.after.name]: after.join() }),
       }),
     }),
@@ -84,10 +88,11 @@ function examine(service: Section, key: string): void {
   }
   const runtime = service.text("runtime") ?? "runc";
   if (runtime !== "runc") service.lose("runtime", adviceFor("runtime").text);
-  if (Object.keys(service.mapping("labels") ?? {}).some((name) => name.startsWith("traefik."))) {
-    service.note(
+  const labels = Object.entries(service.labels());
+  if (labels.some(([name, value]) => PROXY_LABEL.test(name) && value !== "false")) {
+    service.lose(
       "labels",
-      "Traefik's provider for swarms reads only deploy.labels. Move its labels there",
+      "A proxy that reads containers' labels finds only the tasks on its own node. Use weft.http.host, or move them to deploy.labels and let the proxy read services",
     );
   }
 }
@@ -97,10 +102,17 @@ function imageOf(project: Project, key: string, service: Section): string {
     service.note(
       "build",
       "A stack builds nothing. Run 'docker compose build' first, or use 'weft deploy'",
+      "cli note",
     );
   }
   const policy = service.text("pull_policy") ?? "always";
-  if (policy !== "always") {
+  // No node pulls a built image.
+  if (policy === "never" && !service.has("build")) {
+    service.lose(
+      "pull_policy",
+      "Nodes pull the image if a registry has that name. Give it a name that none has, or add build",
+    );
+  } else if (policy !== "always" && !service.has("build")) {
     service.note(
       "pull_policy",
       "Nodes try to pull the image for each task. A digest fixes its version",

@@ -17,6 +17,7 @@ const PROJECT = {
   },
 };
 const BUILD: Build = {
+  directory: "/srv/shop",
   compose: { command: ["docker-compose"], environment: {} },
   options: {
     file: [],

@@ -10,7 +10,6 @@ import { isSameImage } from "../../shared/cluster/image-names.ts";
 import {
   type ComposeOptions,
   type ComposeProgram,
-  projectDirectory,
   projectFlags,
 } from "../compose/compose-program.ts";
 import { formatStack } from "../compose/escapes.ts";
@@ -29,6 +28,8 @@ export interface BuiltImage {
 export interface Build {
   readonly compose: ComposeProgram;
   readonly options: ComposeOptions;
+  /** The project's. It has `.env`, which can have the secrets of a build. */
+  readonly directory: string;
   /** As Compose has printed it. */
   readonly project: Json;
   readonly images: readonly BuiltImage[];
@@ -99,10 +100,8 @@ export async function buildImages(
   flags: BuildFlags,
   workplace: Workplace,
 ): Promise<void> {
-  const { compose, options, project } = build;
+  const { compose, options, directory, project } = build;
   const [program, ...words] = compose.command;
-  // The directory has `.env`, which can have the secrets of a build.
-  const directory = projectDirectory(options);
   const args = [
     ...words,
     ...projectFlags({ ...options, file: ["-"], "project-directory": directory }),

@@ -5,7 +5,6 @@ import { runProgram } from "../../base/process/program.ts";
 import {
   type ComposeOptions,
   type ComposeProgram,
-  projectFiles,
   projectFlags,
 } from "../compose/compose-program.ts";
 
@@ -13,11 +12,10 @@ import {
 const DEADLINE_MS = 300_000;
 
 /** The names count from the first file's directory, so that they are the same on every machine. */
-export function filesOf(options: ComposeOptions): {
+export function filesOf(files: readonly string[]): {
   readonly directory: string;
   readonly names: readonly string[];
 } {
-  const files = projectFiles(options);
   const directory = resolve(dirname(files.find((file) => file !== "-") ?? "."));
   return {
     directory,

@@ -1,18 +1,18 @@
 /** Turns the user's files into a stack, and learns the writes of its deploy. Nothing changes in the cluster. */
-import { existsSync } from "node:fs";
-import { readFile } from "node:fs/promises";
-import { basename, dirname, join, resolve } from "node:path";
-import { listOf, recordOf, stringOf } from "../../base/data/decode.ts";
-import { fileFailure, replaceFile } from "../../base/disk/files.ts";
-import { InvalidParameterError, messageOf, SystemError } from "../../base/errors.ts";
+import { replaceFile } from "../../base/disk/files.ts";
+import { InvalidParameterError } from "../../base/errors.ts";
 import { findCompose } from "../compose/compose-program.ts";
 import { convertFiles, type FilesInit } from "../compose/convert-files.ts";
 import { formatStack } from "../compose/escapes.ts";
 import { formatFindings } from "../compose/finding-text.ts";
+import { filesLine } from "../compose/path-text.ts";
+import { filesOf, refuseUnnamedOverride } from "../compose/read-files.ts";
 import { type Build, builtImagesOf, withBuiltImages } from "./built-images.ts";
 import type { Writes } from "./cli-proxy.ts";
+import type { ProjectPaths } from "./data-plan.ts";
 import { servicesOfAllProfiles } from "./release-origin.ts";
 import { rehearse, type Stack, type Workplace } from "./stack-deploy.ts";
+import { isStackFile, projectNameOf, rehearseStackFile } from "./stack-files.ts";
 
 export interface SourceInit {
   readonly options: FilesInit["options"] & {
@@ -24,6 +24,7 @@ export interface SourceInit {
   readonly workplace: Workplace;
   /** Gets whole lines. */
   readonly warn: (text: string) => void;
+  readonly print: (lines: readonly string[]) => void;
 }
 
 export interface Source {
@@ -31,91 +32,24 @@ export interface Source {
   readonly writes: Writes;
   /** Whether the files were read as a Compose project. */
   readonly isConverted: boolean;
+  /** The Compose or stack files that were read. */
+  readonly files: readonly string[];
+  readonly paths: ProjectPaths;
   readonly build?: Build;
   /** The services of all profiles, the inactive ones included, by their names in the cluster. */
   readonly ofProfiles?: readonly string[];
 }
 
-/** In YAML, or in the JSON that `weft compose convert` prints. Editors on Windows begin a file with a byte order mark. */
-const STACK_VERSION = /^\uFEFF?(?:version|[ {]{0,4}"version"):[ "']{1,9}3/m;
-
-/**
- * A stack file goes to Docker's CLI as it is, and so means the same as in `docker stack deploy`. That is a file which
- *
- * - the user names with -f, and whose name lacks the word "compose",
- * - has `version: 3`, and
- * - needs nothing of Compose: no key that the CLI refuses or ignores, no `.env`, and no mount of this machine's paths.
- *
- * All other files are converted.
- */
 export async function readSource(init: SourceInit): Promise<Source> {
-  const asItIs = await readStackFile(init);
-  if (typeof asItIs === "object") return asItIs;
-  const compose = await findCompose(init.workplace.environment).catch((error: unknown) => {
-    throw asItIs === undefined ? error : new SystemError(`${asItIs}\n${messageOf(error)}`);
-  });
-  if (asItIs !== undefined) init.warn(`${asItIs}\nThe file is read as a Compose file.\n`);
-  return await readComposeProject({ ...init, compose });
-}
-
-/** A text says why a file with `version: 3` needs Compose. */
-async function readStackFile({
-  options,
-  input,
-  workplace,
-}: SourceInit): Promise<Source | string | undefined> {
+  const { options, input, workplace, print } = init;
+  if (!(await isStackFile(options, input)))
+    return await readComposeProject({ ...init, compose: await findCompose(workplace.environment) });
   const { file: files } = options;
-  const asksForCompose =
-    files.length === 0 ||
-    files.some((file) => /compose/i.test(basename(file))) ||
-    [...options.profile, ...options["env-file"]].length > 0 ||
-    options["project-directory"] !== undefined;
-  if (asksForCompose) return undefined;
-  const texts = await Promise.all(
-    files.map(async (file) => (file === "-" ? input : await textOf(file))),
-  );
-  const text = texts.join("\n");
-  if (!STACK_VERSION.test(text)) return undefined;
-  const directory = resolve(dirname(files[0] ?? "."));
-  if (existsSync(join(directory, ".env")) && text.replaceAll("$$", "").includes("$"))
-    return "Docker's CLI would ignore .env.";
-  const name = options.stack ?? options["project-name"] ?? projectNameOf(directory);
+  print([filesLine({ files, envFiles: [] })]);
+  const name = options.stack ?? options["project-name"] ?? projectNameOf(files);
   const stack = { name, files, input, built: new Set<string>() };
-  const { hasFailed, hasReadFiles, messages, writes } = await rehearse(stack, workplace);
-  if (!hasReadFiles || messages.includes("Ignoring ")) return `Docker's CLI: ${messages}`;
-  // A lost connection must not change what the file means.
-  if (hasFailed) throw new InvalidParameterError(messages);
-  // The CLI has made each relative path absolute.
-  const own = bindSourcesIn(writes).find(
-    (source) => !text.includes(source) && (source.startsWith(directory) || /(\.\.|~)\//.test(text)),
-  );
-  return own === undefined
-    ? { stack, writes, isConverted: false }
-    : `The nodes lack the path ${own}.`;
-}
-
-function textOf(file: string): Promise<string> {
-  return readFile(file, "utf8").catch((error: unknown) => {
-    throw fileFailure("read", file, error);
-  });
-}
-
-/** Compose's rule. */
-function projectNameOf(directory: string): string {
-  const named = process.env["COMPOSE_PROJECT_NAME"] || basename(directory);
-  return named
-    .toLowerCase()
-    .replaceAll(/[^\w-]/g, "")
-    .replace(/^[_-]+/, "");
-}
-
-function bindSourcesIn({ services }: Writes): readonly string[] {
-  return services
-    .flatMap(({ TaskTemplate }) =>
-      listOf(recordOf(recordOf(TaskTemplate)["ContainerSpec"])["Mounts"]),
-    )
-    .map(recordOf)
-    .flatMap(({ Type, Source }) => (Type === "bind" ? (stringOf(Source) ?? []) : []));
+  const writes = await rehearseStackFile(stack, workplace);
+  return { stack, writes, isConverted: false, files, paths: { own: [], created: [] } };
 }
 
 async function readComposeProject(init: SourceInit & Pick<FilesInit, "compose">): Promise<Source> {
@@ -124,11 +58,14 @@ async function readComposeProject(init: SourceInit & Pick<FilesInit, "compose">)
     ...init.options,
     "content-dir": init.options["content-dir"] ?? workplace.directory,
   };
+  const read = await filesOf(compose, options);
+  refuseUnnamedOverride(read);
+  if (read.files.length > 0) init.print([filesLine(read)]);
   // Also on a manager, because a task can run on any node.
-  const converted = await convertFiles({ compose, options, input, isRemote: true });
+  const converted = await convertFiles({ compose, options, read, input, isRemote: true });
   const { stackName: name, findings, refused } = converted;
   const lost = findings.filter(({ kind }) => kind === "unconverted");
-  const shown = options["dry-run"] ? findings.filter(({ path }) => !path.endsWith(".build")) : lost;
+  const shown = options["dry-run"] ? findings.filter(({ kind }) => kind !== "cli note") : lost;
   warn(converted.warnings + formatFindings(shown));
   if (refused.length > 0)
     throw new InvalidParameterError("the nodes cannot get some paths of this machine");
@@ -148,6 +85,10 @@ async function readComposeProject(init: SourceInit & Pick<FilesInit, "compose">)
     ofProfiles: (await servicesOfAllProfiles(compose, options, input)).map(
       (key) => `${name}_${key}`,
     ),
-    ...(images.length > 0 && { build: { compose, options, project: converted.project, images } }),
+    files: read.files,
+    paths: { own: converted.paths, created: converted.createdPaths },
+    ...(images.length > 0 && {
+      build: { compose, options, directory: read.directory, project: converted.project, images },
+    }),
   };
 }

@@ -9,6 +9,7 @@ import {
   sshdUnavailable,
 } from "../../support/lab-laptop.ts";
 import type { Swarm } from "../../support/swarm.ts";
+import { projectPathCases } from "./project-path-cases.ts";
 
 const WAIT = { timeoutMs: 300_000 };
 const COMPOSE_FILE = `
@@ -77,7 +78,7 @@ export function deployCases(swarmOf: () => Swarm): void {
         "../shared": "worker is up\n",
       };
       for (const [name, text] of Object.entries(files)) await laptop.write(`notes/${name}`, text);
-      await succeeds("chmod 700 work; ln -s real-page page");
+      await succeeds("chmod 755 work; ln -s real-page page");
     });
 
     it("changes and builds nothing after a wrong label or path, or in a dry run", async () => {
@@ -90,9 +91,14 @@ export function deployCases(swarmOf: () => Swarm): void {
         label.stderr,
         /service notes_zone: .*under deploy.labels.*\nNo service has changed/,
       );
-      const path = await withFile('services: { web: { volumes: ["./data:/data", ".:/app:ro"] } }');
-      assert.match(path.stderr, /\.\/data does not exist[^]* \. is a directory/);
-      assert.deepEqual([label.code, path.code], [1, 1]);
+      const path = await withFile(
+        'services: { web: { volumes: ["./data:/data:ro", "./work:/w"] } }',
+      );
+      assert.match(path.stderr, /\.\/data does not exist[^]*\.\/work is writable/);
+      const unnamed = await run("weft deploy");
+      assert.match(unnamed.stderr, /'weft deploy -f compose.yaml'\n.*-f compose.override.yaml'\n/);
+      assert.deepEqual([label.code, path.code, unnamed.code], [1, 1, 1]);
+      await succeeds("echo COMPOSE_FILE=compose.yaml:compose.override.yaml >> .env");
       assert.match(
         await succeeds("weft deploy --dry-run"),
         /notes_web +create\n +notes_worker +create\n$/,
@@ -106,6 +112,7 @@ export function deployCases(swarmOf: () => Swarm): void {
       const printed = await succeeds("weft deploy");
       assert.equal(laptop.logins(swarm.manager) - logins, 1);
       assert.match(printed, /^Cluster: n1, through the Docker context n1 /);
+      assert.match(printed, /\nFiles: compose.yaml, compose.override.yaml, .env\n/);
       assert.match(
         printed,
         /notes_web is healthy[^]*Remark: +notes.test: no certificate, because ACME is not enabled/,
@@ -202,14 +209,21 @@ export function deployCases(swarmOf: () => Swarm): void {
       assert.match(await succeeds("weft logs notes"), /^\S+ notes_slots.1@n1 \| slot 1\n$/);
     });
 
-    it("converts a file with a version only for a key that Docker's CLI lacks", async () => {
+    it("refuses a stack file that needs Compose, whatever its comments say", async () => {
       const dryRun = (keys: string, cli: "debian" | "newest") =>
         run("weft deploy -f - --stack notes --dry-run", { stdin: STACK_FILE + keys, cli });
       for (const cli of ["debian", "newest"] as const) {
-        const converted = await dryRun("    mem_limit: 64m\n", cli);
-        assert.match(converted.stderr, /The file is read as a Compose file/);
-        assert.match(converted.stdout, /notes_slots +change .*resources/);
-        assert.match(converted.stderr, /If 'docker stack deploy' has deployed it so far/);
+        for (const [keys, reason] of [
+          ["    mem_limit: 64m\n", /mem_limit/],
+          ["    user: $PORT\n", /variables of \.env/],
+          [`    volumes: ["./work:/w:ro"] # ${directory}/work\n`, /lack the path \.\/work/],
+        ] as const) {
+          const { code, stderr } = await dryRun(keys, cli);
+          assert.match(stderr, reason);
+          assert.match(stderr, /remove 'version' to have it read as a Compose file/);
+          assert.equal(code, 1);
+        }
+        assert.match((await dryRun("# $PORT, ~/\n", cli)).stdout, /notes_slots +unchanged/);
         const failed = await dryRun("    secrets: [s]\nsecrets: { s: { external: true } }\n", cli);
         assert.match(failed.stderr, /^weft deploy: .*secret not found: s\n/);
       }
@@ -230,6 +244,8 @@ export function deployCases(swarmOf: () => Swarm): void {
       await swarm.remove("notes_slots");
     });
 
+    projectPathCases(() => ({ swarm, laptop }));
+
     it("lets 'weft compose convert --strict' pass only the paths that reach the nodes", async () => {
       const logins = laptop.logins(swarm.manager);
       for (const cli of ["debian", "newest"] as const) {
@@ -237,6 +253,7 @@ export function deployCases(swarmOf: () => Swarm): void {
         assert.match(stack, /"file": ".*\/notes\/page"/);
       }
       assert.equal(laptop.logins(swarm.manager), logins);
+      await succeeds("sed -i /COMPOSE_FILE/d .env");
       for (const command of [
         "cd ..; weft compose convert -f notes/compose.yaml",
         "mkdir sub; cd sub; weft compose convert",

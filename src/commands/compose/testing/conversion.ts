@@ -23,7 +23,7 @@ export function converted(
   const { stack, files, findings } = convertProject(project, init);
   const pathsOf = (wanted: string) =>
     findings
-      .filter(({ kind }) => kind === wanted)
+      .filter(({ kind }) => kind.replace("cli ", "") === wanted)
       .map(({ path }) => path.replace(/^services\./, ""));
   return {
     files,

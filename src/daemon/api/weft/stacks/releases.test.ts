@@ -5,6 +5,7 @@ import { isCurrent, versionsOf } from "../../../../manager/store/queries/payload
 import { deleteRelease, releasesOf } from "../../../../manager/store/records/releases.ts";
 import type { PayloadKind } from "../../../../shared/cluster/objects.ts";
 import { isStopFirst } from "../../../../shared/cluster/services/update-config.ts";
+import { UNNAMED_LABEL } from "../../../../shared/cluster/volumes/project-mounts.ts";
 import { promoteCanary } from "../../services/canary-writes.ts";
 import { body, ReleasedStack, STACK_LABELS } from "./testing/released-stack.ts";
 
@@ -60,6 +61,19 @@ describe("a failed release", () => {
     assert.equal(stack.results, "2 failed, 1 good *");
     assert.equal(Reason, "shop_web: it has failed 3 times in a row");
     assert.ok(stack.cluster.store.view().get("task", Failure?.TaskID ?? ""), "its logs are gone");
+  });
+
+  it("leaves a service of other commands the volume that has taken its anonymous files", async () => {
+    await using stack = await ReleasedStack.start();
+    await stack.deploy([web("v1"), worker("v1")]);
+    await stack.cluster.store.update((tx) => {
+      for (const release of releasesOf(tx, "shop")) deleteRelease(tx, release);
+    });
+    const VolumeOptions = { Labels: { [UNNAMED_LABEL]: "/data" } };
+    const Mounts = [{ Type: "volume", Source: "named", Target: "/data", VolumeOptions }];
+    await stack.deploy([web("v2", { container: { Mounts } }), worker("crash")]);
+    const { image, mounts } = stack.service("web").spec.taskTemplate.containerSpec;
+    assert.deepEqual([image, mounts?.map(({ source }) => source)], ["v1", ["named"]]);
   });
 
   it("is undone in a stack of other commands, whose unchanged services never restart", async () => {

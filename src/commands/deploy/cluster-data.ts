@@ -1,0 +1,95 @@
+/** Asks the cluster for the facts that `planData` needs, and applies its plan to a deploy. */
+import { listOf, recordOf } from "../../base/data/decode.ts";
+import { NotFoundError } from "../../base/errors.ts";
+import { runProgram } from "../../base/process/program.ts";
+import { plainText } from "../../base/text/plain-text.ts";
+import type { VolumesAnswer } from "../../daemon/api/weft/volumes/volumes-answer.ts";
+import { type ClusterData, planData } from "./data-plan.ts";
+import type { Workplace } from "./stack-deploy.ts";
+import type { Source } from "./stack-source.ts";
+import { imageIn } from "./written-services.ts";
+
+/** A pull is ended after this time. */
+const PULL_MS_MAX = 60 * 60_000;
+const NOT_PULLED = "  An image that is not built or pulled yet may add a volume for each VOLUME.";
+
+export interface ClusterDataInit {
+  /** Makes a GET request to the manager. */
+  readonly ask: (path: string) => Promise<unknown>;
+  /** With it, the manager's Engine pulls the images that it lacks. Only an image shows its `VOLUME`. */
+  readonly pull?:
+    | { readonly workplace: Workplace; readonly warn: (text: string) => void }
+    | undefined;
+}
+
+export interface PlannedSource extends Source {
+  /** The choices, for the plan. */
+  readonly dataLines: readonly string[];
+}
+
+/** Throws if the deploy would start a service without its data. */
+export async function withPlannedData(
+  source: Source,
+  init: ClusterDataInit,
+): Promise<PlannedSource> {
+  const { writes, paths } = source;
+  const cluster = await readClusterData(source, init);
+  const { services, lines } = planData(writes.services, paths, cluster);
+  const isOpen = !init.pull && writes.services.some((it) => !cluster.imageVolumes.has(imageIn(it)));
+  const all = isOpen ? [...lines, NOT_PULLED] : lines;
+  const dataLines = all.length === 0 ? [] : ["Mounts:", ...all];
+  return { ...source, writes: { ...writes, services: [...services] }, dataLines };
+}
+
+async function readClusterData(
+  { stack, writes }: Source,
+  init: ClusterDataInit,
+): Promise<ClusterData> {
+  const { ask } = init;
+  const filters = JSON.stringify({ label: [`com.docker.stack.namespace=${stack.name}`] });
+  const images = [...new Set(writes.services.map(imageIn))];
+  const [stored, { Volumes }, found] = await Promise.all([
+    ask(`/services?filters=${encodeURIComponent(filters)}`),
+    ask("/weft/volumes") as Promise<VolumesAnswer>,
+    Promise.all(images.map(async (image) => ({ image, paths: await volumesOf(image, init) }))),
+  ]);
+  return {
+    stored: listOf(stored).map((service) => recordOf(recordOf(service)["Spec"])),
+    volumes: new Set(Volumes.map(({ Name }) => Name)),
+    imageVolumes: new Map(found.flatMap(({ image, paths }) => (paths ? [[image, paths]] : []))),
+  };
+}
+
+/** Undefined if the manager's Engine does not get the image. */
+async function volumesOf(
+  image: string,
+  { ask, pull }: ClusterDataInit,
+): Promise<readonly string[] | undefined> {
+  const inspect = () =>
+    ask(`/images/${encodeURIComponent(image)}/json`).then(
+      (answer) => Object.keys(recordOf(recordOf(recordOf(answer)["Config"])["Volumes"])),
+      (error: unknown) => {
+        if (!(error instanceof NotFoundError)) throw error;
+        return undefined;
+      },
+    );
+  const paths = await inspect();
+  if (paths !== undefined || pull === undefined) return paths;
+  const [name, digest] = image.split("@");
+  let reason = "no registry has answered for it";
+  if (digest !== undefined) {
+    pull.warn(`Pulling ${name}\n`);
+    const { environment, signal } = pull.workplace;
+    const { status, stderr } = await runProgram("docker", ["pull", "--quiet", "--", image], {
+      environment,
+      signal,
+      deadlineMs: PULL_MS_MAX,
+    });
+    if (status === 0) return await inspect();
+    reason = plainText(stderr.trim());
+  }
+  pull.warn(
+    `Warning: the manager lacks the image ${name}, so a VOLUME in it gets no name until a later deploy: ${reason}\n`,
+  );
+  return undefined;
+}

@@ -1,0 +1,83 @@
+import assert from "node:assert/strict";
+import { it } from "node:test";
+import type { Json } from "../../base/data/decode.ts";
+import type { OwnPath } from "../compose/project-files.ts";
+import { type ClusterData, planData } from "./data-plan.ts";
+import { mountsIn } from "./written-services.ts";
+
+const NO_PATHS = { own: [], created: [] };
+const EMPTY: ClusterData = { stored: [], volumes: new Set(), imageVolumes: new Map() };
+const POSTGRES = { ...EMPTY, imageVolumes: new Map([["postgres", ["/db/data/"]]]) };
+
+const service = (Mounts: readonly Json[] = [], Mode: Json = { Replicated: {} }) => ({
+  Name: "shop_db",
+  Labels: { "com.docker.stack.namespace": "shop" },
+  Mode,
+  TaskTemplate: { ContainerSpec: { Image: "postgres", Mounts } },
+});
+const volume = (Source: string, Target: string) => ({ Type: "volume", Source, Target });
+const sourcesOf = (spec: Json, cluster: ClusterData) =>
+  planData([spec], NO_PATHS, cluster)
+    .services.flatMap(mountsIn)
+    .map(({ Source }) => Source);
+const directory = (more: Partial<OwnPath["volume"]>) => {
+  const kept = { name: "shop_data", others: [], isInGit: true, outer: [], ...more };
+  return { own: [{ name: "./data", sent: 0, isSecret: false, volume: kept }], created: [] };
+};
+
+it("an image's VOLUME and a volume without a name get the same name for each replica", () => {
+  const [name] = sourcesOf(service(), POSTGRES);
+  assert.match(String(name), /^shop_db-data-\w{6}-\{\{\.Task\.Slot\}\}$/);
+  assert.deepEqual(sourcesOf(service([{ Type: "volume", Target: "/db/data" }]), EMPTY), [name]);
+  assert.deepEqual(sourcesOf(service([volume("own", "/db")]), POSTGRES), ["own", name]);
+  assert.deepEqual(sourcesOf(service([volume("own", "/db/data")]), POSTGRES), ["own"]);
+  assert.match(sourcesOf(service([], { Global: {} }), POSTGRES).join(), /^shop_db-data-\w{6}$/);
+});
+
+it("a service keeps that volume while the manager lacks its image", () => {
+  const { services: stored } = planData([service()], NO_PATHS, POSTGRES);
+  assert.deepEqual(planData([service()], NO_PATHS, { ...EMPTY, stored }).services, stored);
+});
+
+it("the plan names each new, empty volume once, and no other", () => {
+  const spec = service([volume("shop_data", "/a"), volume("shop_new", "/b"), volume("old", "/c")]);
+  const { lines } = planData([spec], directory({}), { ...POSTGRES, volumes: new Set(["old"]) });
+  assert.equal(lines.length, 3);
+  assert.match(
+    lines.join("\n"),
+    /\.\/data: the volume shop_data, new and empty\n.*\/db\/data of shop_db: .*new and empty.*stops first.*\n {2}shop_new: a new, empty volume/,
+  );
+});
+
+it("other files stop only the deploy that would create the volume", () => {
+  const paths = directory({ others: ["PG_VERSION", "base/1"] });
+  assert.throws(
+    () => planData([], paths, EMPTY),
+    /2 files that Git does not track: PG_VERSION[^]*absolute path[^]*git add[^]*docker volume create shop_data/,
+  );
+  assert.deepEqual(planData([], paths, { ...EMPTY, volumes: new Set(["shop_data"]) }).lines, [
+    "  ./data: the volume shop_data; 2 other files not sent",
+  ]);
+});
+
+it("a new volume hides no files of an outer one, and a copy without Git removes no tracked files", () => {
+  const inner = directory({ outer: ["shop_all"] });
+  assert.throws(
+    () => planData([], inner, { ...EMPTY, volumes: new Set(["shop_all"]) }),
+    /hide its present files/,
+  );
+  const stored = [service([volume("shop_data", "/a"), { Type: "bind", Target: "/a/." }])];
+  assert.throws(
+    () => planData([], directory({ isInGit: false }), { ...EMPTY, stored }),
+    /Deploy from a clone/,
+  );
+});
+
+it("only the absolute paths that Compose would create are created", () => {
+  const binds = ["/srv/a", "/srv/b"].map((Source) => ({ Type: "bind", Source, Target: Source }));
+  const { services } = planData([service(binds)], { own: [], created: ["/srv/a"] }, EMPTY);
+  assert.deepEqual(
+    services.flatMap(mountsIn).map(({ BindOptions }) => BindOptions),
+    [{ CreateMountpoint: true }, undefined],
+  );
+});

@@ -1,0 +1,149 @@
+/** Decides where a deploy keeps the stack's data, and describes each choice. Pure. */
+import { type Json, recordOf, stringOf } from "../../base/data/decode.ts";
+import { InvalidParameterError } from "../../base/errors.ts";
+import { plainText } from "../../base/text/plain-text.ts";
+import { command } from "../../base/text/shell-command.ts";
+import { OVER_VOLUME } from "../../shared/cluster/tasks/packs.ts";
+import { choiceText, othersText } from "../compose/path-text.ts";
+import type { OwnPath } from "../compose/project-files.ts";
+import { SLOT, unnamedPathOf, withNamedVolumes } from "./unnamed-volumes.ts";
+import { imageIn, mountsIn, withMounts } from "./written-services.ts";
+
+/** The paths that a project mounts. */
+export interface ProjectPaths {
+  readonly own: readonly OwnPath[];
+  /** The absolute paths that Compose would create. */
+  readonly created: readonly string[];
+}
+
+export interface ClusterData {
+  /** The specs that the stack's services have. */
+  readonly stored: readonly Json[];
+  /** The names of the local volumes of all nodes. */
+  readonly volumes: ReadonlySet<string>;
+  /** The paths of `VOLUME`, by image. It lacks an image that the manager does not have. */
+  readonly imageVolumes: ReadonlyMap<string, readonly string[]>;
+}
+
+export interface DataPlan {
+  readonly services: readonly Json[];
+  /** One for each choice. */
+  readonly lines: readonly string[];
+}
+
+export function planData(
+  written: readonly Json[],
+  paths: ProjectPaths,
+  cluster: ClusterData,
+): DataPlan {
+  const mounted = new Set(cluster.stored.flatMap(mountsIn).map(({ Source }) => Source));
+  const isNew = (name: string) =>
+    !mounted.has(name) && !cluster.volumes.has(name.replace(SLOT, "1"));
+  const refusals = paths.own.flatMap((path) => refusalOf(path, isNew, cluster) ?? []);
+  if (refusals.length > 0) throw new InvalidParameterError(refusals.join("\n"));
+  const services = written.map((spec) =>
+    withCreatedPaths(withNamedVolumes(spec, imageVolumesOf(spec, cluster)), paths),
+  );
+  const sorted = services.toSorted((a, b) => nameOf(a).localeCompare(nameOf(b)));
+  const ofPaths = new Set(paths.own.map(({ volume }) => volume?.name));
+  const named = sorted.flatMap(mountsIn).flatMap(plainVolumeOf);
+  const lines = [
+    ...paths.own.map(
+      (path) => `${path.name}: ${choiceText(path, path.volume && isNew(path.volume.name))}`,
+    ),
+    ...paths.created.map((path) => `${path}: a path of the servers, created if no node has it`),
+    ...sorted.flatMap((spec) => unnamedLines(spec, isNew, cluster)),
+    ...[...new Set(named)]
+      .filter((name) => isNew(name) && !ofPaths.has(name))
+      .map((name) => `${name}: a new, empty volume`),
+  ];
+  return { services, lines: lines.map((line) => plainText(`  ${line}`)) };
+}
+
+function nameOf({ Name }: Json): string {
+  return stringOf(Name) ?? "";
+}
+
+/** Without the image, the service keeps the volumes that it has. */
+function imageVolumesOf(spec: Json, { imageVolumes, stored }: ClusterData): readonly string[] {
+  const before = stored.find((each) => nameOf(each) === nameOf(spec)) ?? {};
+  return (
+    imageVolumes.get(imageIn(spec)) ?? mountsIn(before).flatMap((it) => unnamedPathOf(it) ?? [])
+  );
+}
+
+function withCreatedPaths(spec: Json, { created }: ProjectPaths): Json {
+  const isCreated = ({ Type, Source }: Json) => Type === "bind" && created.includes(String(Source));
+  if (!mountsIn(spec).some(isCreated)) return spec;
+  const creating = (mount: Json) => ({
+    ...mount,
+    BindOptions: { ...recordOf(mount["BindOptions"]), CreateMountpoint: true },
+  });
+  return withMounts(
+    spec,
+    mountsIn(spec).map((mount) => (isCreated(mount) ? creating(mount) : mount)),
+  );
+}
+
+/** The name of a volume that a node would create without files. */
+function plainVolumeOf(mount: Json): readonly string[] {
+  const source = stringOf(mount["Source"]) ?? "";
+  const { Name = "local", Options } = recordOf(recordOf(mount["VolumeOptions"])["DriverConfig"]);
+  const isPlain =
+    mount["Type"] === "volume" && Name === "local" && !("device" in recordOf(Options));
+  const isKnown = unnamedPathOf(mount) === undefined && !source.replace(SLOT, "").includes("{{");
+  return isPlain && isKnown ? [source] : [];
+}
+
+function unnamedLines(
+  spec: Json,
+  isNew: (volume: string) => boolean,
+  { stored }: ClusterData,
+): readonly string[] {
+  const runs = stored.some((each) => nameOf(each) === nameOf(spec));
+  return mountsIn(spec).flatMap((mount) => {
+    const [path, source] = [unnamedPathOf(mount), String(mount["Source"])];
+    if (path === undefined) return [];
+    const start = runs ? ", new, with the present task's files if it has any" : ", new and empty";
+    const volume = `the volume ${source.replace(SLOT, "REPLICA")}${isNew(source) ? start : ""}`;
+    return `${path} of ${nameOf(spec)}: ${volume}. As with a database, the task stays on its node and stops first in updates. For temporary files, mount a tmpfs`;
+  });
+}
+
+/** A deploy must not put an empty volume in the place of data, or take the project's files from a service. */
+function refusalOf(
+  { name, volume }: OwnPath,
+  isNew: (volume: string) => boolean,
+  { stored }: ClusterData,
+): string | undefined {
+  if (volume === undefined) return undefined;
+  if (!isNew(volume.name)) {
+    return volume.isInGit || !stored.some((spec) => hasFilesOver(spec, volume.name))
+      ? undefined
+      : `${name} is in no Git repository here, so the services would lose its tracked files. Deploy from a clone`;
+  }
+  const empty = `  to start with an empty volume: ${command("docker", "volume", "create", volume.name)}`;
+  const outer = volume.outer.find((each) => !isNew(each));
+  if (outer !== undefined) {
+    return [
+      `${name} would become a new volume, and hide its present files in the volume ${outer}.`,
+      "  to keep them: mount only the directory above it",
+      empty,
+    ].join("\n");
+  }
+  if (volume.others.length === 0) return undefined;
+  return [
+    plainText(`${othersText(name, volume.others)}. They may be data, and are never sent.`),
+    "  to use a server's data where it lies: write its absolute path",
+    "  to send them as files of the project: add :ro, or run 'git add'",
+    empty,
+  ].join("\n");
+}
+
+function hasFilesOver(spec: Json, volume: string): boolean {
+  const mounts = mountsIn(spec);
+  const targets = new Set(mounts.map(({ Target }) => Target));
+  return mounts.some(
+    ({ Source, Target }) => Source === volume && targets.has(`${String(Target)}${OVER_VOLUME}`),
+  );
+}
