@@ -34,7 +34,7 @@ import {
 import type { Prerequisite } from "./request/backend.ts";
 import type { ApiRoute, Handler } from "./request/call.ts";
 import { attachImage } from "./services/image-pins.ts";
-import { namedLogs, serviceLogs, taskLogs } from "./services/service-logs.ts";
+import { furtherLogs, namedLogs, serviceLogs, taskLogs } from "./services/service-logs.ts";
 import {
   deleteService,
   inspectService,
@@ -235,6 +235,12 @@ export const API_ROUTES: readonly ApiRoute[] = [
     "/weft/logs",
     namedLogs,
     "streams the logs of the stack or service in each `name`, for `weft logs`",
+  ),
+  weft(
+    "GET",
+    "/weft/logs/further",
+    furtherLogs,
+    "follows those logs. Each `after` has a task's ID and the time of its last known line",
   ),
   weft(
     "POST",

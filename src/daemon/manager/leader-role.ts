@@ -72,6 +72,7 @@ export class LeaderRole implements Startable {
   readonly #moveReaper: MoveReaper;
   readonly #volumes: VolumeController;
   readonly #orders: CertificateOrders;
+  readonly #ended = new AbortController();
   #loops: Startable | undefined;
   /** Present while the store is in etcd. */
   #members: ManagerMembers | undefined;
@@ -125,6 +126,11 @@ export class LeaderRole implements Startable {
     });
   }
 
+  /** Aborted when the role ends. */
+  get signal(): AbortSignal {
+    return this.#ended.signal;
+  }
+
   async start(): Promise<void> {
     this.#loops = startControlLoops({ ...this.#components, hostRoutes: readHostRoutes });
     this.oneOffs.start();
@@ -160,6 +166,7 @@ export class LeaderRole implements Startable {
   }
 
   async stop(): Promise<void> {
+    this.#ended.abort();
     await stopAll([
       () => this.oneOffs.stop(),
       () => this.lock.stop(),

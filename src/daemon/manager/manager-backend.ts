@@ -33,6 +33,7 @@ export function managerBackend(init: ManagerBackendInit): ManagerBackend {
       return init.mayWrite();
     },
     requireLeadership: () => void leading(),
+    leadership: () => leading().signal,
     rotateJoinToken: (role) => rotateJoinToken(store, role),
     applyAutolock: async (rotatesKey) => await leading().lock.apply(rotatesKey),
     get unlockKey() {

@@ -56,6 +56,28 @@ test("lines come from all nodes that run a task, and end with the last one", asy
   assert.equal(lines[0]?.timestamp, "2026-01-01T00:00:00.000000001Z");
 });
 
+test("an ordered log merges the nodes' lines by their time in UTC, and keeps a line's parts together", async () => {
+  await using cluster = await LoopbackCluster.start();
+  const [one, two] = await setUp(cluster);
+  const at = (taskID: string, time: string, text: string) => ({
+    ...line(taskID, text),
+    timestamp: `2026-01-01T${time}`,
+  });
+  one.lines = [
+    at("t1", "00:00:02Z", "b1"),
+    at("t1", "00:00:02Z", "b2"),
+    at("t1", "00:00:04Z", "e"),
+  ];
+  two.lines = [at("t2", "01:00:01+01:00", "a"), at("t2", "01:00:03.5+01:00", "d")];
+  const all = cluster.dispatcher.logs(
+    subscription({ isOrdered: true }),
+    new AbortController().signal,
+  );
+  const lines = ((await Readable.from(all).toArray()) as TaskLogMessage[][]).flat();
+  assert.deepEqual(lines.map(textOf), ["a", "b1", "b2", "d", "e"]);
+  assert.equal(lines[3]?.timestamp, "2026-01-01T00:00:03.500000000Z");
+});
+
 test("when followed, it continues over new tasks until the reader ends", async () => {
   await using cluster = await LoopbackCluster.start();
   const [one, two] = await setUp(cluster);
@@ -109,7 +131,7 @@ test("when followed, a node that was away is asked again for the missed lines", 
     asked.map(({ tail, since }) => [tail, since]),
     [
       [5, undefined],
-      [undefined, "1767225600.000000002"],
+      [undefined, "1767225600.000000001"],
     ],
   );
   controller.abort();

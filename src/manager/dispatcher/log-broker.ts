@@ -7,27 +7,32 @@ import type { Clock, Timer } from "../../base/clock.ts";
 import { ForbiddenError, NotFoundError, UnavailableError } from "../../base/errors.ts";
 import { newID } from "../../base/ids.ts";
 import { shortList } from "../../base/text/short-list.ts";
+import { LOG_POSITIONS } from "../../shared/cluster/nodes/node-features.ts";
 import { isTerminal } from "../../shared/cluster/objects.ts";
 import type { LogSubscription, TaskLogMessage } from "../../shared/protocol/assignment.ts";
 import type { PublishLogsRequest } from "../../shared/protocol/gen/weft_pb.ts";
-import { bytesOfLine } from "../../shared/protocol/log-batches.ts";
+import { inOrderOfTime } from "../../shared/protocol/log-times.ts";
 import { decodeLogLine } from "../../shared/protocol/wire/objects.ts";
 import type { Snapshot, Store } from "../store/store.ts";
+import { LineQueue } from "./line-queue.ts";
 import type { NodeSession } from "./node-session.ts";
 
 /** Bytes of lines that wait for one reader. At the bound the nodes' streams are not read. */
 const BUFFER_BYTES_MAX = 1_048_576;
+/** The same for each node of an ordered log. */
+const NODE_BUFFER_BYTES_MAX = 131_072;
 /** Time for the last lines of tasks that are gone from the store. A node that does not know such a task sends none. */
 const LAST_LINES_MS_MAX = 10_000;
-/** For a task without lines: earlier than any line. */
-const NOTHING_YET = -1n;
 
 /** A request to one node for one reader. */
 interface NodeStream {
   readonly id: string;
   readonly nodeID: string;
-  /** By task, the time of the last line that has arrived. */
-  readonly tasks: ReadonlyMap<string, bigint>;
+  /** By task, the time of the last line that had arrived before this request. */
+  readonly tasks: ReadonlyMap<string, string | undefined>;
+  /** The node may send lines again that are older than those. */
+  readonly mayRepeat: boolean;
+  readonly queue: LineQueue;
   readonly reader: Reader;
 }
 
@@ -95,10 +100,13 @@ export class LogBroker {
         if (stream === undefined) throw new NotFoundError("no reader is left for these lines");
         if (stream.nodeID !== nodeID)
           throw new ForbiddenError("these lines were requested from another node");
-        const { tasks, reader } = stream;
+        const { tasks, reader, mayRepeat, queue } = stream;
         const own = request.lines.filter(({ taskId }) => tasks.has(taskId));
-        const lines = own.map((line) => decodeLogLine(line, nodeID));
-        await reader.push(lines.filter((line) => isUnseen(line, tasks.get(line.taskID))));
+        const lines = own
+          .map((line) => decodeLogLine(line, nodeID))
+          .filter(({ taskID, timestamp }) => !mayRepeat || timestamp > (tasks.get(taskID) ?? ""));
+        for (const line of lines) if (!line.isError) reader.last.set(line.taskID, line.timestamp);
+        await queue.push(lines);
       }
       if (stream !== undefined) this.#finish(stream);
     } catch (error) {
@@ -127,27 +135,35 @@ export class LogBroker {
         reader.missing.set(nodeID, `node ${nodeID} is not available`);
         continue;
       }
-      const [resumed, silent] = [new Map<string, bigint>(), new Map<string, bigint>()];
-      for (const taskID of taskIDs) {
-        const until = reader.receivedUntil(taskID);
-        (until === NOTHING_YET ? silent : resumed).set(taskID, until);
-      }
+      const entries = taskIDs.map((id) => [id, reader.last.get(id)] as const);
+      const groups = Map.groupBy(entries, ([, time]) => time === undefined);
       // Two requests: everything from tasks without lines, and only newer lines from the others.
-      for (const tasks of [resumed, silent]) if (tasks.size > 0) this.#ask(session, reader, tasks);
+      for (const tasks of groups.values()) this.#ask(session, reader, new Map(tasks));
     }
   }
 
-  #ask(session: NodeSession, reader: Reader, tasks: ReadonlyMap<string, bigint>): void {
+  #ask(session: NodeSession, reader: Reader, tasks: NodeStream["tasks"]): void {
     const taskIDs = [...tasks.keys()];
     for (const taskID of taskIDs) reader.asked.add(taskID);
-    const stream: NodeStream = { id: newID(), nodeID: session.nodeID, tasks, reader };
+    const { nodeID } = session;
+    const { features = [] } = this.#store.view().get("node", nodeID)?.description ?? {};
+    const mayRepeat = !features.includes(LOG_POSITIONS);
+    const stream: NodeStream = {
+      id: newID(),
+      nodeID,
+      tasks,
+      mayRepeat,
+      queue: reader.queue(),
+      reader,
+    };
     this.#streams.set(stream.id, stream);
-    const wanted = goingOn(reader.subscription, [...tasks.values()]);
+    const wanted = goingOn(reader.subscription, tasks);
     session.subscribeLogs({ ...wanted, id: stream.id, taskIDs });
   }
 
   #finish(stream: NodeStream): void {
     this.#streams.delete(stream.id);
+    if (stream.reader.subscription.isOrdered) stream.queue.end();
     this.#endWhenDone(stream.reader);
   }
 
@@ -192,27 +208,18 @@ function unaskedTasks(snapshot: Snapshot, reader: Reader): ReadonlyMap<string, s
   return byNode;
 }
 
-/** A request for the lines after these times. */
-function goingOn(asked: LogSubscription, receivedUntil: readonly bigint[]): LogSubscription {
-  const first = receivedUntil.reduce((one, other) => (one < other ? one : other));
-  if (first === NOTHING_YET) return asked;
-  const { tail: _, ...rest } = asked;
-  const digits = `${first + 1n}`.padStart(10, "0");
-  return { ...rest, since: `${digits.slice(0, -9)}.${digits.slice(-9)}` };
+/** A request for the lines behind these. A node of 0.8.0 knows only `since`, and so repeats some of them. */
+function goingOn(asked: LogSubscription, tasks: NodeStream["tasks"]): LogSubscription {
+  const { after: _, ...fromStart } = asked;
+  const known = [...tasks].filter((entry): entry is [string, string] => entry[1] !== undefined);
+  const [first] = known.map(([, time]) => time).sort();
+  if (first === undefined) return fromStart;
+  const { tail: __, ...rest } = fromStart;
+  const since = `${Math.floor(Date.parse(first) / 1_000)}${first.slice(-11, -1)}`;
+  return { ...rest, since, after: Object.fromEntries(known) };
 }
 
-function isUnseen({ timestamp }: TaskLogMessage, receivedUntil = NOTHING_YET): boolean {
-  return receivedUntil === NOTHING_YET || nanosecondsOf(timestamp) > receivedUntil;
-}
-
-/** In nanoseconds since 1970. */
-function nanosecondsOf(timestamp: string): bigint {
-  const seconds = BigInt(Math.floor(Date.parse(timestamp) / 1_000));
-  const [, fraction = ""] = /\.(\d+)/.exec(timestamp) ?? [];
-  return seconds * 1_000_000_000n + BigInt(fraction.padEnd(9, "0").slice(0, 9));
-}
-
-/** A queue of lines with a limit in bytes and one consumer. */
+/** One client's lines, and how far each task has come. */
 class Reader {
   readonly subscription: LogSubscription;
   readonly asked = new Set<string>();
@@ -221,63 +228,42 @@ class Reader {
   /** Runs once the tasks are gone from the store. */
   lastLines: Timer | undefined;
   /** By task, the time of its last line. */
-  readonly #last = new Map<string, string>();
-  #queue: TaskLogMessage[] = [];
-  #bytes = 0;
-  #ended = false;
-  /** Resolved and replaced at each change: new lines, room, or the end. */
-  #changed = Promise.withResolvers<void>();
+  readonly last: Map<string, string>;
+  /** For all nodes, unless the lines are ordered. */
+  readonly #shared = new LineQueue(BUFFER_BYTES_MAX);
+  readonly #ofNodes: LineQueue[] = [];
 
   constructor(subscription: LogSubscription) {
     this.subscription = subscription;
+    this.last = new Map(Object.entries(subscription.after ?? {}));
   }
 
-  /** Resolves when there is room for more. */
-  async push(lines: readonly TaskLogMessage[]): Promise<void> {
-    for (const line of lines) {
-      this.#queue.push(line);
-      this.#last.set(line.taskID, line.timestamp);
-      this.#bytes += bytesOfLine(line);
-    }
-    this.#signal();
-    while (this.#bytes > BUFFER_BYTES_MAX && !this.#ended) await this.#changed.promise;
-  }
-
-  receivedUntil(taskID: string): bigint {
-    const last = this.#last.get(taskID);
-    return last === undefined ? NOTHING_YET : nanosecondsOf(last);
+  /** The queue for a node's answer. An ordered log asks all of its nodes before its first line. */
+  queue(): LineQueue {
+    if (!this.subscription.isOrdered) return this.#shared;
+    const own = new LineQueue(NODE_BUFFER_BYTES_MAX);
+    this.#ofNodes.push(own);
+    return own;
   }
 
   end(): void {
-    this.#ended = true;
-    this.#signal();
+    for (const queue of [this.#shared, ...this.#ofNodes]) queue.end();
   }
 
-  async *lines(): AsyncIterable<readonly TaskLogMessage[]> {
-    for (;;) {
-      const batch = this.#queue;
-      this.#queue = [];
-      this.#bytes = 0;
-      this.#signal();
-      if (batch.length > 0) yield batch;
-      if (this.#queue.length > 0) continue;
-      if (this.#ended) return;
-      await this.#changed.promise;
-    }
+  lines(): AsyncIterable<readonly TaskLogMessage[]> {
+    if (!this.subscription.isOrdered) return this.#shared.lines();
+    return inOrderOfTime(this.#ofNodes.map((queue) => queue.lines()));
   }
 
   throwIfIncomplete(): void {
-    if (this.missing.size === 0) return;
-    const reasons = shortList([...this.missing.values()]);
-    throw new UnavailableError(
-      "warning: incomplete log stream. some logs could not be retrieved for the following " +
-        `reasons: ${reasons}`,
-    );
+    if (this.missing.size > 0) throw incompleteLog([...this.missing.values()]);
   }
+}
 
-  #signal(): void {
-    const { resolve } = this.#changed;
-    this.#changed = Promise.withResolvers<void>();
-    resolve();
-  }
+/** Has Docker's text. */
+export function incompleteLog(reasons: readonly string[]): UnavailableError {
+  return new UnavailableError(
+    "warning: incomplete log stream. some logs could not be retrieved for the following " +
+      `reasons: ${shortList(reasons)}`,
+  );
 }

@@ -248,7 +248,7 @@ export class Agent implements Startable, SessionHandler {
       runDir: dirname(init.secretsDir),
       path: join(init.dataDir, "agent", "memory.json"),
     });
-    this.#logs = new TaskLogs({ nodeID, engine, worker });
+    this.#logs = new TaskLogs({ nodeID, engine, clock, worker });
     this.queries = new NodeQueries({ ...shared, datapath, proxy: this.#proxy, ports });
     this.departure = new NodeDeparture({
       ...sharedWith("NodeDeparture"),

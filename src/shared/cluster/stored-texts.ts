@@ -87,6 +87,11 @@ export function isLogErrorLine(line: string): boolean {
   return line.startsWith(LOG_ERROR);
 }
 
+/** The reason in such a line. Undefined for any other line. */
+export function logErrorIn(line: string): string | undefined {
+  return isLogErrorLine(line) ? line.slice(LOG_ERROR.length).trim() : undefined;
+}
+
 /** Why a node cannot reserve a published port. */
 export const PORT_REASONS = {
   conflict: "address already in use",

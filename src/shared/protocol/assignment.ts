@@ -122,18 +122,24 @@ export interface LogSubscription {
   readonly tail?: number;
   readonly since?: string;
   readonly until?: string;
+  /** The lines of all tasks come in order of time. A followed log cannot have that. */
+  readonly isOrdered?: true;
+  /** By task, the time of the last line that the reader has. It replaces `tail` and `since` for that task. */
+  readonly after?: Readonly<Record<string, string>>;
 }
 
 export interface TaskLogMessage {
   readonly taskID: string;
   readonly nodeID: string;
   readonly stream: "stdout" | "stderr";
-  /** The Engine's timestamp: RFC 3339 with nanoseconds. */
+  /** RFC 3339 in UTC, with nine decimals. */
   readonly timestamp: string;
   /** Details from the log driver (`--log-opt env=…`, `labels=…`) in the Engine's form: `a=1,b=2`, escaped as in a URL. */
   readonly details?: string;
   /** One line with its newline, or raw output of a TTY. */
   readonly data: Uint8Array;
+  /** The task's log cannot be read any further, and `data` has the reason. */
+  readonly isError?: true;
 }
 
 export interface TaskUsage {

@@ -4,11 +4,12 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { after, before, describe, it } from "node:test";
 import type { StatsAnswer } from "../../../src/daemon/api/weft/reports/stats-answer.ts";
+import { REPOSITORY } from "../../../src/lab/directories.ts";
 import type { Host } from "../../../src/lab/host.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
 import { type RunningTask, Swarm, weft } from "../../support/swarm.ts";
-import { runCases } from "./run-cases.ts";
+import { leaderOf, runCases } from "./run-cases.ts";
 
 const ON_N3 = ["--constraint", "node.hostname==n3"];
 const SHELL = ["--stop-signal", "SIGKILL", "busybox", "sh", "-c"];
@@ -179,6 +180,29 @@ describe("any task, from a manager", { skip: (await labUnavailable()) ?? false }
   });
 
   describe("weft run", () => runCases(() => swarm));
+
+  it("weft logs follows a log through a restart of the leader, and fails for one that cannot be read", async () => {
+    const count = "i=0; while :; do echo $((i += 1)); sleep 0.1; done";
+    await swarm.create("count", ...ON_N3, "--log-driver", "local", ...SHELL, count);
+    const client = await follower.spawn([`${REPOSITORY}/bin/weft`, "logs", "--follow", "count"]);
+    const numbers = () => Array.from(client.output().matchAll(/\| (\d+)\n/g), ([, n]) => Number(n));
+    const moreThan = (least: number) =>
+      until(() => numbers().length > least, { what: "further lines", timeoutMs: 120_000 });
+    await moreThan(20);
+    await (await leaderOf(swarm)).restartDaemon();
+    await moreThan(numbers().length + 20);
+    await client.end();
+    assert.deepEqual(
+      numbers(),
+      numbers().map((_, at) => at + 1),
+    );
+    await swarm.allReady();
+    await swarm.create("mute", ...ON_N3, "--log-driver", "none", ...LOGGING);
+    const { code, stdout, stderr } = await weft(follower, "logs", "mute");
+    assert.deepEqual([code, stdout], [1, ""]);
+    assert.match(stderr, /mute\.1@n3: .*does not support reading/);
+    await swarm.remove("count", "mute");
+  });
 
   it("a dump fails on both managers when the task's daemon ends, and so does the next exec", async () => {
     const reader = "(head -c 5000000 >/dev/null; touch /run/dumps; cat >/dev/null)";

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { before, it } from "node:test";
 import { REPOSITORY } from "../../../src/lab/directories.ts";
+import type { Host } from "../../../src/lab/host.ts";
 import { until } from "../../../src/lab/until.ts";
 import { type Swarm, weft } from "../../support/swarm.ts";
 
@@ -10,6 +11,11 @@ const WEFT = `${REPOSITORY}/bin/weft`;
 const ON_N3 = ["--constraint", "node.hostname==n3"];
 const SERVER = ["--init", "busybox", "httpd", "-f"];
 const WAIT = { timeoutMs: 120_000 };
+
+export async function leaderOf(swarm: Swarm): Promise<Host> {
+  const isFirst = await swarm.docker("node", "inspect", "-f", "{{.ManagerStatus.Leader}}", "n1");
+  return swarm.host(isFirst === "true" ? 1 : 2);
+}
 
 export function runCases(cluster: () => Swarm): void {
   const run = (...words: readonly string[]) => weft(cluster().host(2), "run", ...words);
@@ -114,7 +120,7 @@ export function runCases(cluster: () => Swarm): void {
     await (await started("app", TRAPS)).end("SIGKILL");
     await nothingLeft();
     const client = await started("app", TRAPS);
-    await cluster().manager.restartDaemon("SIGKILL");
+    await (await leaderOf(cluster())).restartDaemon("SIGKILL");
     assert.equal(await client.exited, 125);
     assert.match(client.output(), /may be incomplete/);
     await nothingLeft();

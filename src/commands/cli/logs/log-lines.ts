@@ -25,15 +25,18 @@ export function parseLine(frame: Uint8Array): LogLine | undefined {
   return { time: `${seconds}.${fraction.padEnd(9, "0")}Z`, taskID, source, data };
 }
 
-export function timeText(ms: number): string {
-  return new Date(ms).toISOString().replace("Z", "000000Z");
+export function byTime(a: LogLine, b: LogLine): number {
+  return Number(a.time > b.time) - Number(a.time < b.time);
 }
 
-/** The lines in order of time, without the control characters that a program could send to the terminal. */
-export function formatLines(lines: readonly LogLine[]): readonly string[] {
-  const sorted = lines.toSorted((a, b) => Number(a.time > b.time) - Number(a.time < b.time));
+export function isWhole({ data }: LogLine): boolean {
+  return data.at(-1) === NEWLINE;
+}
+
+/** The lines with their parts joined, without the control characters that a program could send to the terminal. */
+export function formatLines(lines: readonly LogLine[]): string {
   const whole: { readonly first: LogLine; readonly parts: Buffer[] }[] = [];
-  for (const line of sorted) {
+  for (const line of lines) {
     const last = whole.at(-1);
     const continues =
       last?.first.taskID === line.taskID &&
@@ -42,10 +45,11 @@ export function formatLines(lines: readonly LogLine[]): readonly string[] {
     if (continues) last.parts.push(line.data);
     else whole.push({ first: line, parts: [line.data] });
   }
-  return whole.map(({ first: { time, source }, parts }) => {
+  const texts = whole.map(({ first: { time, source }, parts }) => {
     const line = `${time.slice(0, 23)}Z ${source} | ${Buffer.concat(parts)
       .toString()
       .replace(/\r?\n$/, "")}`;
     return `${stripVTControlCharacters(line).replaceAll(/(?!\t)\p{Cc}/gu, " ")}\n`;
   });
+  return texts.join("");
 }

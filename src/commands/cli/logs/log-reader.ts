@@ -2,14 +2,15 @@
 import { defined } from "../../../base/data/defined.ts";
 import { UnavailableError } from "../../../base/errors.ts";
 import { demultiplex } from "../../../node/engine/docker/log-frames.ts";
-import { formatLines, type LogLine, parseLine, timeText } from "./log-lines.ts";
+import { byTime, formatLines, isWhole, type LogLine, parseLine } from "./log-lines.ts";
 
 export interface LogReaderInit {
-  /** `atMs` is the manager's time, because this machine's clock may differ. */
+  /** `after` has a task's ID and the time of its last known line, for a followed log. */
   readonly open: (
     query: Readonly<Record<string, string>>,
-  ) => Promise<{ readonly atMs: number; readonly chunks: AsyncIterable<Uint8Array> }>;
-  readonly print: (lines: readonly string[]) => Promise<void>;
+    after?: readonly (readonly [taskID: string, time: string])[],
+  ) => Promise<AsyncIterable<Uint8Array>>;
+  readonly print: (text: string) => Promise<void>;
   readonly warn: (text: string) => void;
   readonly sleep: (ms: number) => Promise<unknown>;
 }
@@ -17,20 +18,23 @@ export interface LogReaderInit {
 /** New lines wait this long for older ones from other nodes. */
 const REORDER_MS = 250;
 const RETRY_MS = 1_000;
-/** A new stream begins this much earlier, for nodes whose clocks are behind. Known lines are dropped. */
-const OVERLAP_MS = 60_000;
-/** Lines of this size are printed at once, and later ones are sorted by themselves. */
-const HELD_BYTES_MAX = 512 * 1024 * 1024;
+/** Lines of this size are printed at once. */
+const HELD_BYTES_MAX = 256 * 1024;
+/** A longer line is printed in parts. */
+const LINE_BYTES_MAX = 4 * 1024 * 1024;
 /** The memory of a line besides its text. */
-const LINE_BYTES = 400;
+const LINE_BYTES = 200;
+/** The tasks of one replica whose last lines are remembered. The cluster keeps five by default. */
+const TASKS_PER_SOURCE_MAX = 100;
 
 export class LogReader {
   readonly #init: LogReaderInit;
-  /** By task, the time of its newest line. */
-  readonly #newest = new Map<string, string>();
+  /** By source and task, the time of its last line. */
+  readonly #last = new Map<string, Map<string, string>>();
   #held: LogLine[] = [];
   #heldBytes = 0;
   #printing: Promise<void> = Promise.resolve();
+  #isFollowing = false;
   /** Whether the daemon has reported that lines are missing, as those of a node that is down. */
   isIncomplete = false;
 
@@ -38,86 +42,78 @@ export class LogReader {
     this.#init = init;
   }
 
-  /** Resolves with the manager's time at the start. */
-  async readEarlier(sinceMs: number | undefined, tail: string): Promise<number> {
-    const { atMs, chunks } = await this.#init.open({
-      tail,
-      ...defined({ since: secondsOf(sinceMs) }),
-    });
-    try {
-      for await (const line of this.#linesOf(chunks)) {
-        if (await this.#hold(line))
-          this.#init.warn("the log is too large to sort as a whole. Use --since or --tail");
-      }
-    } finally {
-      await this.#flush();
-    }
-    return atMs;
+  /** The leader sends these lines in order of time. */
+  async readEarlier(sinceMs: number | undefined, tail: string): Promise<void> {
+    // Each task's last line marks the beginning of its new ones.
+    const isPrinted = Number(tail) !== 0;
+    const query = { tail: isPrinted ? tail : "1", ...sinceOf(sinceMs) };
+    await this.#read(await this.#init.open(query), isPrinted);
   }
 
-  /** Outlasts a restart of the daemon, and prints no line twice. Rejects when a name is gone. */
-  async follow(startMs: number): Promise<never> {
+  /** Outlasts a restart of the daemon and a new leader, and prints no line twice. Rejects when a name is gone. */
+  async follow(sinceMs: number | undefined): Promise<never> {
     const { open, warn, sleep } = this.#init;
-    let [sinceMs, problem] = [startMs, ""];
+    this.#isFollowing = true;
+    let problem = "";
     for (;;) {
-      const known = new Map(this.#newest);
       try {
-        const { chunks } = await open({
-          follow: "true",
-          ...defined({ since: secondsOf(sinceMs - OVERLAP_MS) }),
-        });
+        const after = [...this.#last.values()].flatMap((tasks) => [...tasks]);
+        const chunks = await open({ follow: "true", ...sinceOf(sinceMs) }, after);
         problem = "";
-        for await (const line of this.#linesOf(chunks)) {
-          if (line.time <= (known.get(line.taskID) ?? timeText(startMs))) continue;
-          sinceMs = Math.max(sinceMs, Date.parse(line.time));
-          if (this.#held.length === 0) void sleep(REORDER_MS).then(() => this.#flush());
-          await this.#hold(line);
-          // A slow reader slows the stream down, instead of filling the memory.
-          await this.#printing;
-        }
+        await this.#read(chunks, true);
       } catch (error) {
         if (!isConnectionLoss(error)) throw error;
         const text = error instanceof UnavailableError ? error.message : "the connection has ended";
         if (text !== problem) warn(`waiting for the manager: ${text}`);
         problem = text;
-      } finally {
-        await this.#flush();
       }
       await sleep(RETRY_MS);
     }
   }
 
-  async *#linesOf(chunks: AsyncIterable<Uint8Array>): AsyncIterable<LogLine> {
-    for await (const { data } of demultiplex(chunks)) {
-      const line = parseLine(data);
-      if (line !== undefined) yield line;
-      else {
-        this.isIncomplete = true;
-        this.#init.warn(Buffer.from(data).toString().trim());
+  async #read(chunks: AsyncIterable<Uint8Array>, isPrinted: boolean): Promise<void> {
+    try {
+      for await (const { data } of demultiplex(chunks)) {
+        const line = parseLine(data);
+        if (line === undefined) {
+          this.isIncomplete = true;
+          this.#init.warn(Buffer.from(data).toString().trim());
+          continue;
+        }
+        this.#remember(line);
+        if (isPrinted) this.#hold(line);
+        // A slow reader slows the stream down, instead of filling the memory.
+        await this.#printing;
       }
+    } finally {
+      this.#flush();
+      await this.#printing;
     }
   }
 
-  /** Resolves with true if it had to print the lines. */
-  async #hold(line: LogLine): Promise<boolean> {
-    if (line.time > (this.#newest.get(line.taskID) ?? "")) this.#newest.set(line.taskID, line.time);
-    this.#held.push(line);
-    this.#heldBytes += line.data.length + LINE_BYTES;
-    if (this.#heldBytes <= HELD_BYTES_MAX) return false;
-    await this.#flush();
-    return true;
+  #remember({ source, taskID, time }: LogLine): void {
+    const tasks = this.#last.get(source) ?? new Map<string, string>();
+    this.#last.set(source, tasks.set(taskID, time));
+    if (tasks.size > TASKS_PER_SOURCE_MAX) tasks.delete(tasks.keys().next().value ?? "");
   }
 
-  #flush(): Promise<void> {
-    const lines = formatLines(this.#held);
+  #hold(line: LogLine): void {
+    if (this.#isFollowing && this.#held.length === 0)
+      void this.#init.sleep(REORDER_MS).then(() => this.#flush());
+    this.#held.push(line);
+    this.#heldBytes += line.data.length + LINE_BYTES;
+    if (this.#heldBytes > (isWhole(line) ? HELD_BYTES_MAX : LINE_BYTES_MAX)) this.#flush();
+  }
+
+  #flush(): void {
+    const text = formatLines(this.#isFollowing ? this.#held.sort(byTime) : this.#held);
     [this.#held, this.#heldBytes] = [[], 0];
-    this.#printing = this.#printing.then(() => this.#init.print(lines));
-    return this.#printing;
+    if (text !== "") this.#printing = this.#printing.then(() => this.#init.print(text));
   }
 }
 
-function secondsOf(ms: number | undefined): string | undefined {
-  return ms === undefined ? undefined : (Math.max(0, ms) / 1_000).toFixed(3);
+function sinceOf(ms: number | undefined): { readonly since?: string } {
+  return defined({ since: ms === undefined ? undefined : (Math.max(0, ms) / 1_000).toFixed(3) });
 }
 
 /** Node.js ends a cut answer with ECONNRESET. */

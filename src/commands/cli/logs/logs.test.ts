@@ -12,13 +12,15 @@ const line = (second: string, task: string, text: string) =>
 /** Each request gets the next answer. */
 function stage(...answers: (readonly Buffer[] | Error)[]) {
   const [printed, warnings]: [string[], string[]] = [[], []];
+  const requests: unknown[] = [];
   const reader = new LogReader({
-    async open() {
+    async open(query, after) {
+      requests.push([query, after?.map((position) => position.join())]);
       const answer = answers.shift() ?? new NotFoundError("gone");
       if (answer instanceof Error) throw answer;
-      return { atMs: START_MS, chunks: ReadableStream.from(answer) };
+      return ReadableStream.from(answer);
     },
-    print: async (lines) => void printed.push(...lines),
+    print: async (text) => void printed.push(...text.split(/(?<=\n)/)),
     warn: (text) => void warnings.push(text),
     sleep: () => new Promise(setImmediate),
   });
@@ -26,16 +28,17 @@ function stage(...answers: (readonly Buffer[] | Error)[]) {
     reader,
     printed,
     warnings,
+    requests,
     texts: () => printed.map((one) => one.split("| ")[1]).join(""),
   };
 }
 
-it("lines are in order of time, whole, and without control characters", async () => {
+it("lines are whole, and without control characters", async () => {
   const { reader, printed } = stage([
-    line("02.5", "web", "long "),
-    line("02.45", "db", "\x1b[31mred\x1b[0m\b\tend\r\n"),
-    line("02.5", "web", "line\n"),
     line("02", "db", "first\n"),
+    line("02.45", "db", "\x1b[31mred\x1b[0m\b\tend\r\n"),
+    line("02.5", "web", "long "),
+    line("02.5", "web", "line\n"),
   ]);
   await reader.readEarlier(undefined, "all");
   assert.deepEqual(printed, [
@@ -45,24 +48,43 @@ it("lines are in order of time, whole, and without control characters", async ()
   ]);
 });
 
-it("a followed log outlasts a restart, and neither repeats a line nor adds an old one", async () => {
-  const [cut, one, two] = [
-    line("01", "db", "before the tail\n"),
-    line("05", "web", "1\n"),
-    line("06", "web", "2\n"),
-  ];
-  const [three, four] = [line("11", "db", "3\n"), line("12", "web", "4\n")];
+it("a large log is printed while it is read", async () => {
+  let [sent, printed] = [0, 0];
+  const reader = new LogReader({
+    open: async () =>
+      (async function* () {
+        for (; sent < 20_000; sent++) {
+          assert.ok(sent - printed < 2_000, `${sent} lines are read, and ${printed} printed`);
+          yield line("01", "web", "text\n");
+        }
+      })(),
+    print: async (text) => void (printed += text.split("\n").length - 1),
+    warn: assert.fail,
+    sleep: async () => {},
+  });
+  await reader.readEarlier(undefined, "all");
+  assert.equal(printed, 20_000);
+});
+
+it("a followed log continues behind each task's last line, also after a restart", async () => {
   const away = new UnavailableError("no daemon");
-  const { reader, texts, warnings } = stage([one], [cut, one, two], away, away, [
-    one,
-    two,
-    four,
-    cut,
-    three,
-  ]);
-  await assert.rejects(reader.follow(await reader.readEarlier(undefined, "1")), /gone/);
-  assert.equal(texts(), "1\n2\n3\n4\n");
+  const { reader, texts, warnings, requests } = stage(
+    [line("05", "web", "not asked for\n")],
+    [line("12", "web", "2\n"), line("11", "db", "1\n")],
+    away,
+    away,
+    [line("03", "web", "3\n")],
+  );
+  await reader.readEarlier(undefined, "0");
+  await assert.rejects(reader.follow(undefined), /gone/);
+  assert.equal(texts(), "1\n2\n3\n");
   assert.deepEqual(warnings, ["waiting for the manager: no daemon"]);
+  const at = (task: string, second: string) => `${task},2030-01-01T00:00:${second}.000000000Z`;
+  assert.deepEqual(requests.slice(0, 3), [
+    [{ tail: "1" }, undefined],
+    [{ follow: "true" }, [at("web", "05")]],
+    [{ follow: "true" }, [at("web", "12"), at("db", "11")]],
+  ]);
 });
 
 it("missing lines are reported after the others are kept", async () => {

@@ -1,5 +1,4 @@
 /** `weft logs` */
-import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { NotFoundError, SystemError } from "../../../base/errors.ts";
 import { parseDuration } from "../../../base/text/duration.ts";
@@ -49,13 +48,13 @@ export const logsCommand: Command = {
       throw new UsageError(`--tail must be a number or all, not "${tail}"`);
     const sinceMs = since === undefined ? undefined : timeOf(since, Date.now());
     const reader = new LogReader({
-      open: (query) => openLogs(host, operands, query),
+      open: (query, after) => openLogs(host, operands, query, after),
       print,
       warn: (text) => void process.stderr.write(`weft logs: ${plainText(text)}\n`),
       sleep,
     });
-    const startMs = await reader.readEarlier(sinceMs, tail);
-    if (follow) await reader.follow(Math.max(startMs, sinceMs ?? 0));
+    await reader.readEarlier(sinceMs, tail);
+    if (follow) await reader.follow(sinceMs);
     return reader.isIncomplete ? 1 : 0;
   },
 };
@@ -79,6 +78,7 @@ async function openLogs(
   host: string | undefined,
   names: readonly string[],
   own: Readonly<Record<string, string>>,
+  after: readonly (readonly string[])[] | undefined,
 ) {
   const query = new URLSearchParams({
     stdout: "1",
@@ -88,21 +88,22 @@ async function openLogs(
     ...own,
   });
   for (const name of names) query.append("name", name);
+  for (const position of after ?? []) query.append("after", position.join());
+  const path = after === undefined ? "/weft/logs" : "/weft/logs/further";
   try {
-    const answer = await streamFromDaemon(
+    return await streamFromDaemon(
       host,
-      `/weft/logs?${query.toString()}`,
+      `${path}?${query.toString()}`,
       new AbortController().signal,
     );
-    return { atMs: Date.parse(answer.headers.date ?? "") || Date.now(), chunks: answer };
   } catch (error) {
     if (!(error instanceof NotFoundError) || error.message !== "page not found") throw error;
     throw new SystemError(
-      "this command needs managers of version 0.8.0 or later. Until then, use 'docker service logs'",
+      "this command needs managers of version 0.9.0 or later. Until then, use 'docker service logs'",
     );
   }
 }
 
-async function print(lines: readonly string[]): Promise<void> {
-  for (const line of lines) if (!process.stdout.write(line)) await once(process.stdout, "drain");
+async function print(text: string): Promise<void> {
+  await new Promise((resolve) => process.stdout.write(text, resolve));
 }

@@ -115,6 +115,8 @@ export interface ManagerBackend {
   readonly mayWrite: boolean;
   /** Throws NotLeaderError on a manager that does not lead: it has no sessions with nodes. */
   requireLeadership(): void;
+  /** Aborted when this manager's present leadership ends. An answer that stays open has to end then. */
+  leadership(): AbortSignal;
   rotateJoinToken(role: NodeRole): Promise<void>;
   /**
    * Resolves when the managers' keys are as the cluster's settings say. `rotatesKey` replaces the unlock key of a cluster

@@ -83,3 +83,22 @@ it("followed logs include those of later tasks until the client disconnects", as
   assert.doesNotMatch(api.backend.calls[1] ?? "", /"tail"/);
   log.end();
 });
+
+it("a log that cannot be read ends the answer with an error, after the other tasks' lines", async () => {
+  await put(makeService({ id: "s1", name: "web" }));
+  await api.backend.store.update((tx) => {
+    for (const id of ["unreadable", "v"])
+      tx.put("task", makeTask({ id, serviceID: "s1", nodeID: NODE_ID }));
+  });
+  const { text } = await ask(api.host, "/services/web/logs?stdout=1");
+  assert.match(text, /hello from v\n.*incomplete log stream.*task unreadable: no reader\n$/s);
+  assert.equal(text.match(/no reader/g)?.length, 1);
+});
+
+it("a followed log ends with an error when the leadership ends, also without a task", async () => {
+  await put(makeService({ id: "s1", name: "web" }));
+  const log = await follow("/services/web/logs?stdout=1&follow=1");
+  api.backend.leadership.abort();
+  await log.next("the leader has changed");
+  log.end();
+});

@@ -1,14 +1,21 @@
 /** `/services/{id}/logs`, `/tasks/{id}/logs` and `/weft/logs`: log lines of the tasks, from all nodes. */
+
 import { once } from "node:events";
 import type { ServerResponse } from "node:http";
 import { defined } from "../../../base/data/defined.ts";
-import { SystemError, WeftError } from "../../../base/errors.ts";
+import {
+  InvalidParameterError,
+  SystemError,
+  UnavailableError,
+  WeftError,
+} from "../../../base/errors.ts";
 import { newID } from "../../../base/ids.ts";
 import { nodeName, slotName } from "../../../manager/causes/words.ts";
+import { incompleteLog } from "../../../manager/dispatcher/log-broker.ts";
 import { findService, findTask } from "../../../manager/store/queries/finders.ts";
 import type { StoreEvent } from "../../../manager/store/store.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
-import { logErrorLine } from "../../../shared/cluster/stored-texts.ts";
+import { logErrorIn, logErrorLine } from "../../../shared/cluster/stored-texts.ts";
 import type { LogSubscription, TaskLogMessage } from "../../../shared/protocol/assignment.ts";
 import type { ManagerBackend } from "../request/backend.ts";
 import { type Answer, type ApiCall, boolParam, param } from "../request/call.ts";
@@ -45,6 +52,22 @@ export function taskLogs(call: ApiCall): Promise<Answer> {
 /** One stream for any number of services, because each further one would need a connection of its own. */
 export function namedLogs(call: ApiCall): Promise<Answer> {
   const options = readOptions(call.query);
+  return logsOfNames(call, options.follow ? options : { ...options, isOrdered: true });
+}
+
+/** Follows the same log from behind the lines that the client has, so that no clock decides which lines are new. */
+export function furtherLogs(call: ApiCall): Promise<Answer> {
+  const after = Object.fromEntries(call.query.getAll("after").map(positionOf));
+  return logsOfNames(call, { ...readOptions(call.query), follow: true, after });
+}
+
+function positionOf(text: string): readonly [taskID: string, time: string] {
+  const [, taskID, time = ""] = /^(\w+),(\d{4}-\d\d-\d\dT[\d:]{8}\.\d{9}Z)$/.exec(text) ?? [];
+  if (taskID !== undefined && !Number.isNaN(Date.parse(time))) return [taskID, time];
+  throw new InvalidParameterError("after needs a task's ID, a comma, and the time of its line");
+}
+
+function logsOfNames(call: ApiCall, options: LogOptions): Promise<Answer> {
   const manager = requireLeader(call.context);
   const snapshot = manager.store.view();
   const names = call.query.getAll("name");
@@ -77,6 +100,11 @@ class LogStream {
     string,
     { readonly serviceID: string; readonly source: string | undefined }
   >();
+  /** Why the logs of single tasks cannot be read. */
+  readonly #errors: string[] = [];
+  readonly #leadership: AbortSignal;
+  /** Aborted when the client leaves, or this manager's leadership ends. */
+  readonly #signal: AbortSignal;
   /** Writes one batch after the other, so that only one waits for a slow client. */
   #writing: Promise<void> = Promise.resolve();
 
@@ -92,10 +120,13 @@ class LogStream {
     this.#options = options;
     this.#isTty = isTty;
     this.#sourceOf = sourceOf;
+    this.#leadership = manager.leadership();
+    this.#signal = AbortSignal.any([call.signal, this.#leadership]);
   }
 
   async run(tasks: readonly Task[], later: (task: Task) => boolean): Promise<Answer> {
-    const { response, signal, url } = this.#call;
+    const { response, url } = this.#call;
+    const signal = this.#signal;
     const isNamed = !this.#isTty && knowsVersion(url, MULTIPLEXED_SINCE);
     const format = isNamed ? "multiplexed-stream" : "raw-stream";
     response.writeHead(200, { "Content-Type": `application/vnd.docker.${format}` });
@@ -107,6 +138,8 @@ class LogStream {
       await this.#read(tasks, this.#options);
       // A client that follows a service waits for its next task until it disconnects.
       if (this.#options.follow && !signal.aborted) await once(signal, "abort");
+      if (this.#leadership.aborted) throw new UnavailableError("the leader has changed");
+      if (this.#errors.length > 0) throw incompleteLog(this.#errors);
     } catch (error) {
       // The answer has started, so the error is its last line.
       if (!(error instanceof WeftError)) throw error;
@@ -138,7 +171,7 @@ class LogStream {
       this.#tasks.set(task.id, { serviceID: task.serviceID, source: this.#sourceOf?.(task) });
     const taskIDs = fresh.map(({ id }) => id);
     const subscription = { ...options, id: newID<string>(), taskIDs };
-    for await (const messages of this.#manager.logs(subscription, this.#call.signal)) {
+    for await (const messages of this.#manager.logs(subscription, this.#signal)) {
       this.#writing = this.#writing.then(() => this.#write(messages));
       await this.#writing;
     }
@@ -146,15 +179,27 @@ class LogStream {
 
   async #write(messages: readonly TaskLogMessage[]): Promise<void> {
     const { response, query } = this.#call;
-    if (response.destroyed) return;
+    if (response.destroyed || response.writableEnded) return;
     const [hasTime, hasDetails] = [boolParam(query, "timestamps"), boolParam(query, "details")];
-    const frames = messages.map((message) => {
+    const frames = messages.flatMap((message) => {
+      const error = message.isError ? this.#errorFrames(message) : undefined;
+      if (error !== undefined) return error;
       const prefix =
         (hasTime ? `${message.timestamp} ` : "") + (hasDetails ? `${this.#details(message)} ` : "");
       const framed = frame(message.stream, message.data, prefix);
       return this.#isTty ? framed.subarray(FRAME_HEADER_BYTES) : framed;
     });
     await writeAll(response, Buffer.concat(frames));
+  }
+
+  /** Docker's clients stop at an error, so they get it last. In a log that they follow, it stays a line of its task. */
+  #errorFrames({ taskID, data }: TaskLogMessage): readonly Buffer[] | undefined {
+    const name = this.#tasks.get(taskID)?.source?.split(" ")[1] ?? `task ${taskID}`;
+    const reason = `${name}: ${logErrorIn(Buffer.from(data).toString())}`;
+    if (this.#sourceOf !== undefined) return [frame("system", Buffer.from(logErrorLine(reason)))];
+    if (this.#options.follow) return undefined;
+    this.#errors.push(reason);
+    return [];
   }
 
   async #writeError(error: WeftError): Promise<void> {

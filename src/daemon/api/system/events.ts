@@ -20,6 +20,8 @@ const MAX_BACKLOG_BYTES = 1024 * 1024;
  */
 const ENGINES_PAST_MS = 100;
 
+const FOLLOW_STORE_MS = 250;
+
 /** The fields that are read of the Engine's events. */
 interface LocalEvent {
   readonly Actor: { readonly ID: string; readonly Attributes: Readonly<Record<string, string>> };
@@ -64,10 +66,13 @@ export async function streamEvents(call: ApiCall): Promise<Answer> {
   };
   const timer = clock.timer("past events", ENGINES_PAST_MS, () => tell());
   const unsubscribe = events.subscribe(tell);
+  // A promotion or a restart of the manager's part brings another store, and no other request may come to notice that.
+  const following = setInterval(() => events.follow(), FOLLOW_STORE_MS).unref();
   try {
     await pipeline(local, lines, call.response);
   } finally {
     timer.cancel();
+    clearInterval(following);
     unsubscribe();
   }
   return undefined;

@@ -8,6 +8,7 @@ import type { Store } from "../../../manager/store/store.ts";
 import { createMemoryStore } from "../../../manager/store/testing/memory-store.ts";
 import { NotLeaderError } from "../../../shared/cluster/not-leader.ts";
 import type { Network, PortConfig, Task } from "../../../shared/cluster/objects.ts";
+import { logErrorLine } from "../../../shared/cluster/stored-texts.ts";
 import { makeCluster, makeNetwork, makeNode } from "../../../shared/cluster/testing/factories.ts";
 import type { GossipReport } from "../../../shared/mesh/gossip-report.ts";
 import type { Mesh } from "../../../shared/mesh/mesh.ts";
@@ -132,6 +133,7 @@ export class FakeBackend implements NodeBackend {
       store: this.store,
       mayWrite: true,
       requireLeadership: () => {},
+      leadership: () => this.leadership.signal,
       changeRoot: async (asked, write) => {
         const { forceRotate } = asked;
         if (forceRotate > 0 || asked.signingCACert !== "") {
@@ -181,6 +183,7 @@ export class FakeBackend implements NodeBackend {
     return this.part === "outside" ? [] : this.store.view().list("network");
   }
 
+  readonly leadership = new AbortController();
   readonly claims = new Map<string, { ports: readonly PortConfig[]; granted: boolean }>();
   readonly tasks = new Map<string, { task: Task; status: Task["status"] }>();
   /** Tests set it. */
@@ -274,6 +277,10 @@ export class FakeBackend implements NodeBackend {
         const data = Buffer.from(`hello from ${taskID}\n`);
         yield [{ taskID, nodeID, stream, timestamp, details: "a=1", data }];
         await this.afterLine();
+      }
+      if (taskID === "unreadable") {
+        const data = Buffer.from(logErrorLine("no reader"));
+        yield [{ taskID, nodeID, stream: "stderr", timestamp: "", data, isError: true }];
       }
     }
     if (this.logFailure !== undefined) throw this.logFailure;

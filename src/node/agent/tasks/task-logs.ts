@@ -1,21 +1,20 @@
 /** Log lines of this node's tasks for `service logs`. */
 
-import { messageOf, NotFoundError } from "../../../base/errors.ts";
+import type { Clock } from "../../../base/clock.ts";
+import { defined } from "../../../base/data/defined.ts";
+import { ConflictError, messageOf, NotFoundError } from "../../../base/errors.ts";
 import { logErrorLine } from "../../../shared/cluster/stored-texts.ts";
 import type { LogSubscription, TaskLogMessage } from "../../../shared/protocol/assignment.ts";
-import type { Engine, LogFrame } from "../../engine/engine.ts";
+import { inOrderOfTime, utcTimeOf } from "../../../shared/protocol/log-times.ts";
+import type { Engine } from "../../engine/engine.ts";
+import { linesBehind, linesOf, type ReadLog } from "./log-lines.ts";
 import { merge } from "./merge.ts";
-import type { TaskMachine } from "./task-machine.ts";
 import type { Worker } from "./worker.ts";
-
-/** A timestamp ends at the first space, and within this length. */
-const TIMESTAMP_BYTES_MAX = 64;
-const SPACE = 0x20;
-const EPOCH = "1970-01-01T00:00:00.000000000Z";
 
 export interface TaskLogsComponents {
   readonly nodeID: string;
-  readonly engine: Engine;
+  readonly engine: Pick<Engine, "logs">;
+  readonly clock: Clock;
   readonly worker: Pick<Worker, "machineOf" | "untilMachine">;
 }
 
@@ -26,61 +25,36 @@ export class TaskLogs {
     this.#components = components;
   }
 
-  read(subscription: LogSubscription, signal: AbortSignal): AsyncIterable<TaskLogMessage> {
-    return merge(subscription.taskIDs.map((id) => this.#readTask(id, subscription, signal)));
+  async *read(subscription: LogSubscription, signal: AbortSignal): AsyncIterable<TaskLogMessage> {
+    const tasks = subscription.taskIDs.map((id) => this.#readTask(id, subscription, signal));
+    const batches = subscription.isOrdered ? inOrderOfTime(tasks) : merge(tasks);
+    for await (const lines of batches) yield* lines;
   }
 
+  /** Each batch has one line. */
   async *#readTask(
     taskID: string,
-    subscription: LogSubscription,
+    { stdout, stderr, follow, tail, since, until, after }: LogSubscription,
     signal: AbortSignal,
-  ): AsyncIterable<TaskLogMessage> {
-    const { nodeID, worker } = this.#components;
+  ): AsyncIterable<readonly TaskLogMessage[]> {
+    const { nodeID, worker, engine, clock } = this.#components;
     // A follower may ask before the task's assignment arrives.
-    const machine = subscription.follow
-      ? await worker.untilMachine(taskID, signal)
-      : worker.machineOf(taskID);
-    if (machine === undefined) return;
-    let timestamp = EPOCH;
+    const machine = follow ? await worker.untilMachine(taskID, signal) : worker.machineOf(taskID);
+    const containerID = follow ? await machine?.container(signal) : machine?.containerID;
+    if (containerID === undefined || signal.aborted) return;
+    const read: ReadLog = (options) => engine.logs(containerID, options, signal);
+    const options = { stdout, stderr, follow, ...defined({ tail, since, until }) };
+    const known = after?.[taskID];
+    const lines = known === undefined ? linesOf(read, options) : linesBehind(read, known, options);
     try {
-      for await (const { stream, data } of this.#frames(machine, subscription, signal)) {
-        const line = splitLine(data);
-        timestamp = line.timestamp ?? timestamp;
-        yield { taskID, nodeID, stream, ...line, timestamp };
-      }
+      for await (const line of lines) yield [{ taskID, nodeID, ...line }];
     } catch (error) {
-      // The container was removed while its log was read, so the log is complete.
-      if (signal.aborted || error instanceof NotFoundError) return;
+      // The container is removed or being removed, so its log is complete.
+      if (signal.aborted || error instanceof NotFoundError || error instanceof ConflictError)
+        return;
+      const timestamp = utcTimeOf(new Date(clock.now()).toISOString());
       const data = Buffer.from(logErrorLine(messageOf(error)));
-      yield { taskID, nodeID, stream: "stderr", timestamp, data };
+      yield [{ taskID, nodeID, stream: "stderr", timestamp, data, isError: true }];
     }
   }
-
-  async *#frames(
-    machine: TaskMachine,
-    subscription: LogSubscription,
-    signal: AbortSignal,
-  ): AsyncIterable<LogFrame> {
-    const containerID = subscription.follow ? await machine.container(signal) : machine.containerID;
-    if (containerID === undefined || signal.aborted) return;
-    const { id: _id, taskIDs: _taskIDs, ...options } = subscription;
-    const all = { ...options, timestamps: true, details: true };
-    yield* this.#components.engine.logs(containerID, all, signal);
-  }
-}
-
-/** Splits a frame into time, details and text. Later frames of a long line have only text. */
-export function splitLine(frame: Uint8Array): {
-  readonly timestamp?: string;
-  readonly details?: string;
-  readonly data: Uint8Array;
-} {
-  const space = frame.indexOf(SPACE);
-  if (space <= 0 || space > TIMESTAMP_BYTES_MAX) return { data: frame };
-  const bytes = Buffer.from(frame.buffer, frame.byteOffset, frame.length);
-  const timestamp = bytes.toString("latin1", 0, space);
-  if (!/^\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)$/.test(timestamp)) return { data: frame };
-  const end = frame.indexOf(SPACE, space + 1);
-  const [details, data] = [bytes.toString("latin1", space + 1, end), frame.subarray(end + 1)];
-  return details === "" ? { timestamp, data } : { timestamp, details, data };
 }

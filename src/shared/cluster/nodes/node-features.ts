@@ -1,6 +1,9 @@
 /** The node records the writers of its volumes. One of 0.6.0 does not. */
 export const COPY_RECORDS = "copy-records";
 
+/** The node continues a log behind the lines in a subscription's `after`. One of 0.8.0 knows only `since`. */
+export const LOG_POSITIONS = "log-positions";
+
 /** The node holds a task whose `requiredFiles` are empty. One of 0.7.0 does not. */
 export const FILE_CHECKS = "file-checks";
 
@@ -16,6 +19,7 @@ export const NODE_FEATURES: readonly string[] = [
   "keeper-probes",
   "encryption-setting",
   COPY_RECORDS,
+  LOG_POSITIONS,
   FILE_CHECKS,
   ONE_OFF_TASKS,
   PROJECT_MOUNTS,

@@ -30,6 +30,7 @@ import {
   VolumeWriterSchema,
   type VolumeWriter as WireWriter,
 } from "../gen/weft_pb.ts";
+import { utcTimeOf } from "../log-times.ts";
 import { failingRoutes, proxyProblems } from "./http-route.ts";
 import { checkJson, decodeJson, dictionary, malformed, record, text, texts } from "./json.ts";
 import { decodeTime } from "./status.ts";
@@ -303,14 +304,15 @@ export function encodeSubscription(subscription: LogSubscription): SubscribeLogs
 }
 
 export function decodeSubscription(message: SubscribeLogs): LogSubscription {
-  const { tail, since, until } = message;
+  const { tail, since, until, isOrdered, after } = message;
   return whole<LogSubscription>()({
     id: message.subscriptionId,
     taskIDs: message.taskIds,
     stdout: message.stdout,
     stderr: message.stderr,
     follow: message.follow,
-    ...defined({ tail, since, until }),
+    ...defined({ tail, since, until, after: Object.keys(after).length > 0 ? after : undefined }),
+    ...present({ isOrdered }),
   });
 }
 
@@ -321,6 +323,7 @@ export function encodeLogLine(message: TaskLogMessage): LogLine {
     timestamp: message.timestamp,
     details: message.details ?? "",
     data: message.data,
+    isError: message.isError === true,
   });
 }
 
@@ -334,8 +337,8 @@ export function decodeLogLine(line: LogLine, nodeID: string): TaskLogMessage {
     taskID: line.taskId,
     nodeID,
     stream: line.stderr ? "stderr" : "stdout",
-    timestamp: decodeTime(line.timestamp),
-    ...present({ details: line.details }),
+    timestamp: utcTimeOf(decodeTime(line.timestamp)),
+    ...present({ details: line.details, isError: line.isError }),
     data: Buffer.from(line.data),
   });
 }
