@@ -1,6 +1,7 @@
 /** Forwards a client's request to the leader. */
 import type { IncomingMessage } from "node:http";
 import type { TLSSocket } from "node:tls";
+import { messageOf, UnavailableError } from "../../base/errors.ts";
 import { QUIET_MS } from "../../manager/etcd/elections.ts";
 import {
   API_PROTOCOL,
@@ -20,6 +21,7 @@ const POLL_MS = 50;
  * After this many polls without data, the request fails. A pause of this daemon adds no polls.
  */
 const SILENT_POLLS = 15_000 / POLL_MS;
+const SILENT = `it was silent for ${(SILENT_POLLS * POLL_MS) / 1_000} s, and no longer leads`;
 /** The time for a connection to a starved leader. The wait for a lost one ends earlier, with the election. */
 const CONNECT_MS = 10_000;
 
@@ -46,7 +48,9 @@ export async function sendToLeader(
   const connecting = connected(leader, certificates);
   const lost = Promise.withResolvers<never>();
   // Also ends a connection that opens later.
-  lost.promise.catch(() => connecting.then((open) => open.destroy())).catch(() => {});
+  lost.promise
+    .catch(() => connecting.then((open) => open.destroy(new Error(SILENT))))
+    .catch(() => {});
   let socket: TLSSocket | undefined;
   let [bytesRead, silentPolls] = [0, 0];
   const watching = setInterval(() => {
@@ -61,7 +65,11 @@ export async function sendToLeader(
     return await sendRequest(socket, request);
   } catch (error) {
     clearInterval(watching);
-    throw error;
+    if (socket === undefined || request.method === "GET") throw error;
+    throw new UnavailableError(
+      `${messageOf(error)}. The change may have been made, so look before you repeat it`,
+      { cause: error },
+    );
   }
 }
 

@@ -54,6 +54,30 @@ scenario("no write fails while the leader pauses for up to 12 s", THREE, async (
   }
 });
 
+scenario(
+  "a write whose leader pauses for longer says that it may be made",
+  THREE,
+  async (stage) => {
+    const { cluster, converge } = stage;
+    await converge();
+    const [[leader = assert.fail()], [other = assert.fail()]] = [
+      leading(cluster),
+      following(cluster),
+    ];
+    for (const { host } of cluster.managers) host.disk.delayMs = 500;
+    const write = timeWrite(cluster, other, "open");
+    await cluster.world.sleep(100);
+    leader.host.pause();
+    const { message } = await write;
+    assert.match(
+      message,
+      /answer was lost: it was silent for 15 s.* The change may have been made/,
+    );
+    leader.host.resume();
+    await converge();
+  },
+);
+
 for (const [role, choose] of [
   ["the leader", leading],
   ["a follower", following],
