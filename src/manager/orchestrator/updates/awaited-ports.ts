@@ -37,7 +37,7 @@ export const REPORT_MS_MAX = 10_000;
 /** With this many unserved target ports, a program may open those beside them on demand, as for passive FTP or RTP. */
 const SPARE_PORTS_MIN = 4;
 
-/** What the sockets of the old tasks mean for the wait of a new one. */
+/** The notes for a new task's wait, from the sockets of the old tasks. */
 export function portsToAwait(
   context: ServiceContext,
   tasks: readonly Task[],
