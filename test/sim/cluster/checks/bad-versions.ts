@@ -3,7 +3,12 @@
  * make an update to a good version fail.
  */
 import type { Snapshot } from "../../../../src/manager/store/store.ts";
-import type { Service, Task, TaskSpec } from "../../../../src/shared/cluster/objects.ts";
+import {
+  isJob,
+  type Service,
+  type Task,
+  type TaskSpec,
+} from "../../../../src/shared/cluster/objects.ts";
 import { canaryPercentOf } from "../../../../src/shared/cluster/services/canary.ts";
 import { isWanted } from "../../../../src/shared/cluster/tasks/task-lifecycle.ts";
 import type { Cluster } from "../cluster.ts";
@@ -31,6 +36,8 @@ function faultOf(
   { id, spec, previousSpec, specVersion, updateStatus }: Service,
   isCalm: boolean,
 ): string | undefined {
+  // A job has runs, and no updates.
+  if (isJob(spec)) return undefined;
   const { state, message = "" } = updateStatus ?? {};
   const blamed = objects.get("task", /termination of task (\w+)/.exec(message)?.[1] ?? "");
   if (isCalm && GOOD_IMAGES.some((image) => image === blamed?.spec.containerSpec.image))
