@@ -15,6 +15,7 @@ import { jobRuns } from "./job-runs.ts";
 import { oneLocalWriter } from "./local-volumes.ts";
 import { movedData } from "./moved-data.ts";
 import { moves } from "./moves.ts";
+import { oneRelease } from "./releases.ts";
 import { keptRows } from "./rows.ts";
 import { singleWriter } from "./single-writer.ts";
 import { oneRunForEachTime, startOrder } from "./timing.ts";
@@ -31,6 +32,7 @@ export const CHECKS: readonly ((cluster: Cluster) => Check)[] = [
   moves,
   canaries,
   badVersions,
+  oneRelease,
   floatingHolders,
   floatingReturns,
   startOrder,

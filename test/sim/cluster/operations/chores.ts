@@ -3,11 +3,13 @@
 import { hostOf } from "../../../../src/base/net/host-port.ts";
 import type { Random } from "../../../../src/base/random.ts";
 import { canaryWaitOf } from "../../../../src/shared/cluster/services/canary.ts";
+import { stackOf } from "../../../../src/shared/cluster/services/start-order.ts";
 import { needsCorrection } from "../checks/bad-versions.ts";
 import type { Cluster } from "../cluster.ts";
 import type { SimNode } from "../node.ts";
 import { promote } from "./canary.ts";
 import { join, reconnect, removeNode } from "./nodes.ts";
+import { STACK } from "./releases.ts";
 import { setImage } from "./services.ts";
 import { retryChore } from "./sites.ts";
 import { GOOD_IMAGES } from "./specs.ts";
@@ -23,7 +25,10 @@ export function nextChore(cluster: Cluster, random: Random): (() => Promise<void
   if (left !== undefined && !members.has("")) return () => removeNode(cluster, random, left.id);
   const stranded = nodes.find((node) => isStranded(cluster, node));
   if (stranded !== undefined) return () => reconnect(cluster, random, stranded);
-  const stuck = objects.list("service").find((service) => needsCorrection(objects, service));
+  // The leader ends a failed release by itself.
+  const stuck = objects
+    .list("service")
+    .find((service) => stackOf(service.spec) !== STACK && needsCorrection(objects, service));
   if (stuck !== undefined) return () => setImage(cluster, random, stuck.spec.name, GOOD_IMAGES[0]);
   const retry = retryChore(cluster, random);
   if (retry !== undefined) return retry;

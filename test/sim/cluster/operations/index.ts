@@ -7,6 +7,7 @@ import { DEPLOY_BATCH } from "./jobs.ts";
 import { CLUSTER_OPERATIONS, NODE_OPERATIONS } from "./nodes.ts";
 import type { Operation } from "./operation.ts";
 import { REBALANCE } from "./rebalance.ts";
+import { RELEASE_OPERATIONS } from "./releases.ts";
 import { RUSH } from "./scaling.ts";
 import { SERVICE_OPERATIONS } from "./services.ts";
 import { SITES } from "./sites.ts";
@@ -19,6 +20,7 @@ export const AREAS: readonly (readonly Operation[])[] = [
   [
     ...SERVICE_OPERATIONS,
     ...TIMING_OPERATIONS,
+    ...RELEASE_OPERATIONS,
     DEPLOY_BATCH,
     SITES,
     ...FLOATING_OPERATIONS,
