@@ -15,7 +15,7 @@ import type { KeptSnapshot, Transaction } from "../store/store.ts";
 import { replacedState } from "./release-keeper.ts";
 import { isSameVersion, servicesOfStack } from "./running-release.ts";
 import { works } from "./service-failure.ts";
-import { runsAtWrite } from "./staying.ts";
+import { mayHaveConverted, runsAtWrite } from "./staying.ts";
 
 export interface Written extends Pick<Release, "stack" | "choices"> {
   readonly origin: ReleaseOrigin;
@@ -86,6 +86,9 @@ function wayBack(tx: Transaction, written: Written, inherited: WayBack | undefin
   const known = new Map(inherited?.services.map((change) => [change.name, change.before]));
   const beforeOf = (name: string): ServiceChange["before"] | undefined => {
     const [stored, handedOn] = [before.get(name), known.get(name)];
+    // The versions before a database's present one may not read its files any more.
+    if (stored && handedOn !== "nothing" && touched.has(name) && mayHaveConverted(earlier, stored))
+      return stored.spec;
     if (handedOn !== undefined && handedOn !== "nothing") return handedOn;
     if (stored === undefined) return before.size === 0 ? "nothing" : "absent";
     const hasWorked = works(earlier, stored, Date.parse(now));

@@ -2,7 +2,7 @@
 import { isJob, type Service, type ServiceSpec } from "../../shared/cluster/objects.ts";
 import { stackOf } from "../../shared/cluster/services/start-order.ts";
 import { isSameTemplate } from "../../shared/cluster/tasks/task-dirty.ts";
-import { type Release, releasesOf } from "../store/records/releases.ts";
+import { isProjectPart, type Release, releasesOf } from "../store/records/releases.ts";
 import type { Snapshot } from "../store/store.ts";
 
 /** The services of a stack, by their names. */
@@ -20,6 +20,13 @@ export function isSameVersion(one: ServiceSpec, other: ServiceSpec): boolean {
   return isSameTemplate(one.taskTemplate, { ...other.taskTemplate, forceUpdate });
 }
 
+/** A secret's value belongs to no release. */
+function withoutSecrets({ taskTemplate, ...spec }: ServiceSpec): ServiceSpec {
+  const { secrets = [], ...container } = taskTemplate.containerSpec;
+  const containerSpec = { ...container, secrets: secrets.filter(isProjectPart) };
+  return { ...spec, taskTemplate: { ...taskTemplate, containerSpec } };
+}
+
 /** Undefined if other commands have given the services other versions. */
 export function runningRelease(snapshot: Snapshot, stack: string): Release | undefined {
   const services = servicesOfStack(snapshot, stack);
@@ -27,7 +34,9 @@ export function runningRelease(snapshot: Snapshot, stack: string): Release | und
   const runs = (spec: ServiceSpec) => {
     const service = services.get(spec.name);
     if (isJob(spec) || stayed.has(spec.name)) return true;
-    return service !== undefined && isSameVersion(service.spec, spec);
+    return (
+      service !== undefined && isSameVersion(withoutSecrets(service.spec), withoutSecrets(spec))
+    );
   };
   for (const release of releasesOf(snapshot, stack).toReversed()) {
     const { state, specs } = release;

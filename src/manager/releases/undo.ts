@@ -21,7 +21,7 @@ import type { Snapshot, Transaction } from "../store/store.ts";
 import { withDefaults } from "./defaults.ts";
 import { loginFor } from "./logins.ts";
 import { isSameVersion, servicesOfStack } from "./running-release.ts";
-import { mayHaveConverted, mayHaveRun, runsAtWrite, runsOnce } from "./staying.ts";
+import { mayHaveConverted, mayHaveRun, renaming, runsAtWrite, runsOnce } from "./staying.ts";
 
 interface Undo {
   readonly tx: Transaction;
@@ -30,6 +30,9 @@ interface Undo {
   readonly release: Release;
   readonly failure: Failure;
   readonly now: string;
+  /** The services that the release has added, and the specs of those that it has removed. */
+  readonly added: readonly Service[];
+  readonly removed: readonly ServiceSpec[];
 }
 
 /** Returns the services that keep the release's version. */
@@ -38,8 +41,14 @@ export function undoRelease(
   init: Pick<Undo, "release" | "failure" | "now">,
   way: WayBack,
 ): readonly Stay[] {
-  const undo = { ...init, tx, snapshot: tx.kept() };
   const services = servicesOfStack(tx, init.release.stack);
+  const added = way.services.flatMap(({ name, before }) =>
+    before === "absent" ? (services.get(name) ?? []) : [],
+  );
+  const removed = way.services.flatMap(({ name, before }) =>
+    typeof before === "object" && !services.has(name) ? before : [],
+  );
+  const undo = { ...init, tx, snapshot: tx.kept(), added, removed };
   for (const { kind, id } of way.payloads) makeCurrent(tx, kind, id);
   return way.services.flatMap((change) => {
     const as = undoChange(undo, change, services.get(change.name));
@@ -52,9 +61,11 @@ function undoChange(
   { before }: ServiceChange,
   service: Service | undefined,
 ): Stay["as"] | undefined {
-  const { tx, snapshot } = undo;
+  const { tx, snapshot, added, removed } = undo;
   if (service === undefined) {
-    if (typeof before === "object" && !runsAtWrite(before)) recreate(undo, before);
+    if (typeof before !== "object" || runsAtWrite(before)) return undefined;
+    if (added.every((each) => renaming(snapshot, each, before) !== "other image"))
+      recreate(undo, before);
     return undefined;
   }
   if (before === "nothing") return "new";
@@ -66,7 +77,11 @@ function undoChange(
     return hold(tx, service, "true");
   }
   if (mayHaveConverted(snapshot, service) && rollbackOf(service) !== "automatic") {
-    if (before === "absent" || !isSameVersion(before, service.spec)) return "database";
+    const isHarmless =
+      before === "absent"
+        ? removed.some((spec) => renaming(snapshot, service, spec) === "same image")
+        : isSameVersion(before, service.spec);
+    if (!isHarmless) return "database";
   }
   if (before !== "absent") restore(undo, service, before);
   else if (keepsLogs(undo, service)) return hold(tx, withoutClients(service), "prepared");

@@ -44,6 +44,7 @@ export const COMPOSE_FILES: Features = {
     await cluster.answering(8080);
     assert.match(await n1.sh("docker config ls"), /notes_note-/);
     assert.match(await n1.sh("weft logs notes"), /notes_web@n1 \| /);
+    assert.match(await n1.sh("weft releases notes"), /\n1 \* .* good/);
     await n1.sh(`docker stack rm notes; rm ${PLUGINS}/docker-compose`);
   },
 };

@@ -1,12 +1,15 @@
 /** Releases in a simulated cluster: their results, the undo, and `weft rollback`. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import fc from "fast-check";
 import { isCurrent, versionsOf } from "../../../../manager/store/queries/payload-versions.ts";
 import { deleteRelease, releasesOf } from "../../../../manager/store/records/releases.ts";
 import type { PayloadKind } from "../../../../shared/cluster/objects.ts";
 import { isStopFirst } from "../../../../shared/cluster/services/update-config.ts";
 import { UNNAMED_LABEL } from "../../../../shared/cluster/volumes/project-mounts.ts";
+import { setPayload } from "../../payloads/payload-writes.ts";
 import { promoteCanary } from "../../services/canary-writes.ts";
+import { withCurrentPayloads } from "./stack-writes.ts";
 import { body, ReleasedStack, STACK_LABELS } from "./testing/released-stack.ts";
 
 const port = (PublishedPort: number, more = {}) => ({
@@ -199,6 +202,41 @@ describe("a failed release", () => {
   }
 });
 
+describe("a database never returns behind a version that has run", () => {
+  it("in the undo of a release that has replaced another one", async () => {
+    await using stack = await ReleasedStack.start();
+    await stack.deploy([db("db:1"), web("v1")]);
+    stack.cluster.pulled.add("slow");
+    stack.cluster.missing.add("db:9");
+    await stack.deploy([db("db:2"), web("slow")]);
+    await stack.deploy([db("db:9"), web("slow")]);
+    assert.deepEqual(stack.running, { db: "db:2", web: "v1" });
+  });
+
+  it("in a rollback, while its next version has not started", async () => {
+    await using stack = await ReleasedStack.start();
+    stack.cluster.pulled.add("db:9");
+    for (const image of ["db:1", "db:2", "db:9"]) await stack.deploy([db(image), web(image)]);
+    await stack.rollBack(1);
+    assert.deepEqual(stack.running, { db: "db:2", web: "db:1" });
+  });
+
+  for (const [image, running] of [
+    ["db:1", { db: "db:1", web: "v1" }],
+    ["db:2", { postgres: "db:2", web: "v1" }],
+  ] as const) {
+    it(`under its earlier name, after it has run as ${image}`, async () => {
+      for (const version of ["crash", "v2"]) {
+        await using stack = await ReleasedStack.start();
+        await stack.deploy([db("db:1"), web("v1")]);
+        await stack.deploy([body("postgres", image, DATA), web(version)], { Prune: true });
+        await (version === "crash" ? stack.wait(60) : stack.rollBack());
+        assert.deepEqual(stack.running, running, version);
+      }
+    });
+  }
+});
+
 describe("a release has not failed", () => {
   it("after one crash, and its update goes on", async () => {
     await using stack = await ReleasedStack.start();
@@ -339,6 +377,21 @@ describe("a rollback", () => {
     assert.equal(versionsOf(stack.cluster.store.view(), "secret", "key").length, 1);
   });
 
+  it("goes back from the release that runs, also after 'weft secret set'", async () => {
+    await using stack = await ReleasedStack.start();
+    for (const text of ["one", "two"]) await stack.deploy(...withFiles(text, text));
+    const { id } = await stack.cluster.store.update((tx) =>
+      setPayload(tx, "secret", { name: "key", data: btoa("new") }),
+    );
+    await stack.cluster.updateService(stack.service("web").id, (spec) =>
+      withCurrentPayloads(stack.cluster.store.view(), spec),
+    );
+    assert.equal(stack.service("web").spec.taskTemplate.containerSpec.secrets?.[0]?.secretID, id);
+    assert.equal(stack.results, "2 good *, 1 good");
+    await stack.rollBack();
+    assert.deepEqual([stack.running["web"], contentOf(stack, "secret")], ["one", ["new", "new"]]);
+  });
+
   it("keeps databases and jobs, and does not wait for a job that has failed", async () => {
     await using stack = await ReleasedStack.start();
     const app = (image: string) => web(image, AFTER_MIGRATION);
@@ -374,4 +427,48 @@ it("the store keeps ten releases and the last good one, until the stack is remov
   await stack.cluster.store.update((tx) => tx.delete("service", stack.service("web").id));
   await stack.wait(1);
   assert.deepEqual(stack.releases, []);
+});
+
+it("after any releases, a stack at rest has one good release, and its database never goes back", async () => {
+  const step = fc.record({
+    kind: fc.constantFrom("sound", "web", "worker", "migrate", "database", "rollback"),
+    seconds: fc.constantFrom(0, 3, 12, 30),
+  });
+  const play = async (steps: readonly { kind: string; seconds: number }[]) => {
+    await using stack = await ReleasedStack.start();
+    let newestDatabase = 1;
+    const watch = () => {
+      const version = Number(stack.running["db"]?.slice("db:".length) || newestDatabase);
+      assert.ok(version >= newestDatabase, `db:${version} runs after db:${newestDatabase}`);
+      newestDatabase = version;
+      assert.notEqual(stack.running["web"], "");
+    };
+    const services = (number: number, kind: string) => {
+      stack.cluster.declaredMounts.set(`db:${number}`, ["/data"]);
+      if (kind === "database") stack.cluster.missing.add(`db:${number}`);
+      const image = (key: string, sound: string) => (kind === key ? "crash" : sound);
+      return [
+        db(`db:${number}`),
+        migrate(image("migrate", "done:1")),
+        web(image("web", `v${number}`), AFTER_MIGRATION),
+        worker(image("worker", `v${number}`)),
+      ];
+    };
+    await stack.deploy(services(1, "sound"));
+    for (const [at, { kind, seconds }] of steps.entries()) {
+      await (kind === "rollback" ? stack.commitRollback(1) : stack.commit(services(at + 2, kind)));
+      await stack.wait(seconds, watch);
+    }
+    await stack.wait(100, watch);
+    const { web: version, worker: other, db: database } = stack.running;
+    assert.deepEqual([other, database], [version, `db:${newestDatabase}`]);
+    const good = releasesOf(stack.cluster.store.view(), "shop").findLast(
+      ({ state }) => state.kind === "good",
+    );
+    assert.ok(good?.specs.some(({ taskTemplate }) => taskTemplate.containerSpec.image === version));
+    assert.notEqual(stack.releases[0]?.Result, "under way");
+  };
+  await fc.assert(fc.asyncProperty(fc.array(step, { minLength: 2, maxLength: 6 }), play), {
+    numRuns: 15,
+  });
 });

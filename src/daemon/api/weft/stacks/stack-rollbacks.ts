@@ -2,14 +2,21 @@
 import { defined } from "../../../../base/data/defined.ts";
 import { InvalidParameterError } from "../../../../base/errors.ts";
 import { command } from "../../../../base/text/shell-command.ts";
+import { isDatabase } from "../../../../manager/orchestrator/placement/databases.ts";
 import { loginFor } from "../../../../manager/releases/logins.ts";
 import { runningRelease, servicesOfStack } from "../../../../manager/releases/running-release.ts";
-import { mayHaveConverted, runsAtWrite, runsOnce } from "../../../../manager/releases/staying.ts";
+import {
+  mayHaveConverted,
+  renaming,
+  runsAtWrite,
+  runsOnce,
+} from "../../../../manager/releases/staying.ts";
 import { makeCurrent, referencedIDs } from "../../../../manager/store/queries/payload-versions.ts";
 import {
   isProjectPart,
   type Release,
   releasesOf,
+  wayBackOf,
 } from "../../../../manager/store/records/releases.ts";
 import type { Snapshot, Transaction } from "../../../../manager/store/store.ts";
 import { trialOn } from "../../../../manager/store/trial.ts";
@@ -75,14 +82,22 @@ export function planRollback(tx: Transaction, rollback: Rollback): Plan {
   const stored = servicesOfStack(earlier, stack);
   const names = target.specs.map(({ name }) => name);
   const services: PlannedService[] = [];
-  for (const service of addedServices(earlier, target)) {
-    const Action = stayOf(earlier, service, undefined) ?? "remove";
+  const added = addedServices(earlier, target);
+  const removed = target.specs.filter(({ name }) => !stored.has(name));
+  for (const service of added) {
+    const isRenamed = removed.some((spec) => renaming(earlier, service, spec) === "same image");
+    const Action = (isRenamed ? undefined : stayOf(earlier, service, undefined)) ?? "remove";
     if (Action === "remove") tx.delete("service", service.id);
     services.push({ Name: service.spec.name, Action });
   }
   const specs = target.specs.flatMap((old) => {
     const service = stored.get(old.name);
-    const spec = specAfter(earlier, old, service);
+    if (!service && added.some((each) => renaming(earlier, each, old) === "other image")) return [];
+    const spec = specAfter(
+      earlier,
+      (service && lastRunOf(earlier, stack, service)) ?? old,
+      service,
+    );
     const Action = service ? stayOf(earlier, service, spec) : runsAtWrite(spec) && "job";
     if (Action) services.push({ Name: spec.name, Action });
     return Action ? [] : spec;
@@ -150,6 +165,16 @@ function addedServices(snapshot: Snapshot, { stack, specs }: Release): readonly 
   return (present?.specs ?? [])
     .filter(({ name }) => specs.every((spec) => spec.name !== name))
     .flatMap(({ name }) => services.get(name) ?? []);
+}
+
+/** For a database whose present version has not started: the one before, which has written its files. */
+function lastRunOf(snapshot: Snapshot, stack: string, service: Service): ServiceSpec | undefined {
+  if (!isDatabase(snapshot, service) || mayHaveConverted(snapshot, service)) return undefined;
+  const last = releasesOf(snapshot, stack).at(-1);
+  const change = (last && wayBackOf(last))?.services.find(({ name }) => name === service.spec.name);
+  return typeof change?.before === "object"
+    ? change.before
+    : (service.previousSpec ?? service.spec);
 }
 
 /** Secrets keep their present values, and an earlier `--force` restarts nothing again. */

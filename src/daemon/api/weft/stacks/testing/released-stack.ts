@@ -80,10 +80,16 @@ export class ReleasedStack {
     return await this.wait(60);
   }
 
-  async rollBack(number?: number): Promise<readonly string[]> {
-    const { Services } = await this.#commit((tx, now) =>
+  /** Does not wait. */
+  commitRollback(number?: number): Promise<CommitAnswer> {
+    return this.#commit((tx, now) =>
       planRollback(tx, { stack: "shop", user: "ada", now, ...defined({ number }) }),
     );
+  }
+
+  /** Waits for a minute, and returns the plan. */
+  async rollBack(number?: number): Promise<readonly string[]> {
+    const { Services } = await this.commitRollback(number);
     await this.wait(60);
     return Services.map(({ Name, Action }) => `${Name} ${Action}`);
   }

@@ -1,0 +1,101 @@
+import assert from "node:assert/strict";
+import { it } from "node:test";
+import { UnavailableError } from "../../base/errors.ts";
+import type { WhyService } from "../../daemon/api/weft/reports/why-answer.ts";
+import type { PlannedService, ReleaseAnswer } from "../../daemon/api/weft/stacks/stack-answers.ts";
+import { awaitRelease } from "./release-wait.ts";
+
+type Second =
+  | readonly [releases: readonly ReleaseAnswer[], services: readonly WhyService[]]
+  | "away";
+
+const release = (
+  number: number,
+  Result: ReleaseAnswer["Result"],
+  more: Partial<ReleaseAnswer> = {},
+): ReleaseAnswer => ({ Number: number, CreatedAt: "", User: "bob", Files: [], Result, ...more });
+const service = (
+  Deploy: "pending" | "done" | "failed",
+  more: Partial<WhyService> = {},
+): WhyService => ({
+  ...{ ID: "web", Name: "shop_web", Condition: "healthy", Summary: "", Restarts: 0, Causes: [] },
+  Deploy,
+  ...more,
+});
+const GOOD = release(1, "good", { Runs: true });
+const STARTING: Second = [[release(2, "under way"), GOOD], [service("pending")]];
+
+/** Waits for release 2. The cluster has one state in each second, and keeps the last one. */
+async function wait(seconds: readonly Second[], Services: readonly PlannedService[] = []) {
+  let nowMs = 0;
+  const ask = async (path: string) => {
+    const second = seconds[Math.floor(nowMs / 1_000)] ?? seconds.at(-1) ?? assert.fail();
+    if (second === "away") throw new UnavailableError("no leader");
+    return path.endsWith("/releases")
+      ? second[0]
+      : { Services: second[1], Nodes: [], Outdated: false };
+  };
+  const outcome = await awaitRelease({
+    stack: "shop",
+    committed: { Release: 2, IsNew: true, Services, Refusals: [], Others: [], Warnings: [] },
+    limitMs: 60_000,
+    ask,
+    clock: { monotonic: () => nowMs, sleep: async (ms) => (nowMs += ms) },
+    watch: () => {},
+  });
+  return { ...outcome, text: outcome.lines.join("\n"), nowMs };
+}
+
+it("a colleague's healthy deploy is not the result of one's own release", async () => {
+  const replaced = release(2, "replaced", { Reason: "bob has deployed release 3" });
+  const { status, text } = await wait([
+    STARTING,
+    [[release(3, "good"), replaced], [service("done")]],
+  ]);
+  assert.deepEqual([status, text], [1, "Release 2 was replaced: bob has deployed release 3."]);
+});
+
+it("the wait outlasts one crash and an election", async () => {
+  const paused: Second = [[release(2, "under way")], [service("failed")]];
+  const { status } = await wait([paused, "away", [[release(2, "good")], [service("done")]]]);
+  assert.equal(status, 0);
+});
+
+it("a failed release ends after its undo, and names what has stayed", async () => {
+  const Stayed = [{ Service: "shop_db", As: "database" }] as const;
+  const Failure = { Service: "shop_web", IsUndone: true, Stayed };
+  const releases = [release(2, "failed", { Reason: "shop_web: it has failed", Failure }), GOOD];
+  const undo = (Deploy: "pending" | "failed"): Second => [
+    releases,
+    [service(Deploy, { Rollback: "automatic" })],
+  ];
+  const { status, text, nowMs } = await wait([
+    STARTING,
+    undo("pending"),
+    undo("pending"),
+    undo("failed"),
+  ]);
+  assert.deepEqual([status, nowMs], [1, 3_000]);
+  assert.match(
+    text,
+    /Release 2 has failed: .*\nThe services are back at release 1.\n +shop_db +stays: it is a database/,
+  );
+});
+
+it("a slow release ends the wait, which names the way back", async () => {
+  const { status, reason, nowMs } = await wait([STARTING]);
+  assert.deepEqual([status, nowMs], [4, 60_000]);
+  assert.match(reason, /continues release 2. 'weft rollback shop'/);
+});
+
+it("a canary that waits ends the wait", async () => {
+  const waiting = release(2, "under way", { Canary: "shop_web" });
+  assert.equal((await wait([[[waiting], [service("done")]]])).status, 0);
+});
+
+it("a failed job that a rollback has left does not fail it", async () => {
+  const job = service("failed", { ID: "job", Name: "shop_job" });
+  const second: Second = [[release(2, "good")], [service("done"), job]];
+  assert.equal((await wait([second], [{ Name: "shop_job", Action: "job" }])).status, 0);
+  assert.equal((await wait([second])).status, 1);
+});
