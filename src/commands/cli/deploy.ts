@@ -74,7 +74,7 @@ export const deployCommand: Command = {
   exitStatuses: {
     [EXIT.well]: "the stack runs without a problem, or --dry-run has found no error",
     [EXIT.wrong]:
-      "the file is refused, the build or release has failed, another one has replaced it, or a service has a problem",
+      "a wrong file, a failed build, a failed or replaced release, or a service with a problem",
     2: "the command line is wrong",
     [EXIT.unknown]: "deployed, but no manager gave a verdict",
     [EXIT.underWay]: "deployed, but tasks were still starting after --wait",
