@@ -78,7 +78,7 @@ function isNew({ before, spec }: Judged): boolean {
 
 /**
  * When a database that the release restarts has begun to answer. Its clients may crash until then. A service with data
- * that has not started yet may turn out to be a database. One that fails or waits for others excuses nothing.
+ * that has not started yet may turn out to be a database. A service that fails or waits for others excuses no crash.
  */
 function answersFromMs(snapshot: Snapshot, service: Service): number {
   const { spec } = service;

@@ -44,7 +44,7 @@ function changedKeys(tx: Transaction, stored: Network, request: NetworkCreateReq
   const wanted = trial.get("network", createNetwork(trial, request, []).id) as Network;
   const optionsOf = ({ spec }: Network) => ({ ...spec.driverOptions, [ENCRYPTED_OPTION]: "" });
   const asked = { ...wanted.spec, driverOptions: request.options };
-  // A file that says nothing accepts what `weft encryption` has done.
+  // A file without this option accepts what `weft encryption` has done.
   const hasEncryption = isUndecided(asked)
     ? stored.isEncryptedByCluster === true || !isEncrypted(stored.spec)
     : isEncrypted(asked) === isEncrypted(stored.spec);
