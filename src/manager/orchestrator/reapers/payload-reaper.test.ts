@@ -59,11 +59,11 @@ test("an old version stays while a spec or a previous spec refers to it", async 
 for (const [what, leave] of Object.entries({
   "has left it": async (cluster: SimulatedCluster) => {
     await cluster.updateService("web", using("two"));
-    // The previous spec refers to "one" until another version replaces the unfinished one.
-    await cluster.updateService("web", (spec) => ({
-      ...spec,
-      taskTemplate: { ...spec.taskTemplate, forceUpdate: 1 },
-    }));
+    // As after an automatic rollback. Another update would keep it, because "two" has never run.
+    await cluster.store.update((tx) => {
+      const { previousSpec: _one, ...service } = tx.get("service", "web") ?? assert.fail();
+      tx.put("service", service);
+    });
   },
   "was removed": (cluster: SimulatedCluster) =>
     cluster.store.update((tx) => tx.delete("service", "web")),
