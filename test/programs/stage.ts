@@ -131,11 +131,11 @@ export class Stage implements AsyncDisposable {
     await this.docker(["node", "update", "--availability", availability, host.name]);
   }
 
-  /** The mount is FUSE, as those of GlusterFS and sshfs are, so Weft can see that it is shared. */
+  /** The mount has the type of GlusterFS, so Weft can see that it is shared. */
   async mountShared(host: Host): Promise<void> {
     await host.execOk(["mkdir", "-p", SHARED_MOUNT]);
     // Without a cache, each host sees the others' writes at once.
-    const uncached = ["-o", "attr_timeout=0,entry_timeout=0"];
+    const uncached = ["-o", "attr_timeout=0,entry_timeout=0,subtype=glusterfs"];
     await host.execOk(["bindfs", ...uncached, this.#shared, SHARED_MOUNT]);
   }
 

@@ -96,6 +96,7 @@ export class NodeSession {
   #assignmentsSequence = 0;
   #sentNetworks: string | undefined;
   #sentDevices: readonly string[] = [];
+  #sentDirectories: readonly string[] = [];
   #sentKeys: TunnelKeys | undefined;
   #sentCertificates: NodeCertificates | undefined;
   #blocked = false;
@@ -184,6 +185,13 @@ export class NodeSession {
     if (key === this.#sentNetworks) return;
     this.#sentNetworks = key;
     this.#send({ case: "networks", value: { networks: networks.map(encodeNetwork) } });
+  }
+
+  /** Sends the volumes and bound paths for which tasks wait, if they have changed. */
+  syncAwaitedDirectories(names: readonly string[]): void {
+    if (!sameValue(names, this.#sentDirectories))
+      this.#send({ case: "awaitedDirectories", value: { names: [...names] } });
+    this.#sentDirectories = names;
   }
 
   /** Sends the devices that services name, if they have changed. */

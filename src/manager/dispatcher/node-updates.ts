@@ -4,6 +4,7 @@
  *
  * A pass takes as long as the changes since the last one, and may be repeated at any time.
  */
+
 import { setImmediate } from "node:timers/promises";
 import type { Clock, Timer } from "../../base/clock.ts";
 import { InvalidParameterError, messageOf } from "../../base/errors.ts";
@@ -13,6 +14,7 @@ import type { Logger } from "../../base/logger.ts";
 import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
 import type { TunnelKeys } from "../../shared/protocol/assignment.ts";
 import type { NodeCertificates } from "../../shared/protocol/host-certificates.ts";
+import { awaitedDirectories, mayAwaitDirectories } from "../local-volumes/awaited-directories.ts";
 import { concernsCertificates } from "../store/queries/route-certificates.ts";
 import { askedOf, devicePathsOfService, wantedDevices } from "../store/queries/wanted-devices.ts";
 import type { Change, Snapshot, Store } from "../store/store.ts";
@@ -63,6 +65,8 @@ export class NodeUpdates {
   #areCertificatesDirty = true;
   /** Undefined if they may have changed. Finding them reads all services. */
   #devices: readonly string[] | undefined;
+  /** The same for the directories for which tasks wait. Finding them reads all tasks. */
+  #directories: readonly string[] | undefined;
   /** Tasks in the mesh that must stop. */
   #stopping: readonly TaskID[] = [];
   #last: LastTasks = new Map();
@@ -108,6 +112,7 @@ export class NodeUpdates {
   markAll(): void {
     this.#changes.markAll();
     this.#devices = undefined;
+    this.#directories = undefined;
     this.markDirty();
   }
 
@@ -115,6 +120,7 @@ export class NodeUpdates {
     this.#changes.markChange(change);
     if (concernsCertificates(change)) this.#areCertificatesDirty = true;
     if (concernsDevices(change)) this.#devices = undefined;
+    if (concernsDirectories(change)) this.#directories = undefined;
     this.markDirty();
   }
 
@@ -153,6 +159,7 @@ export class NodeUpdates {
       );
     this.#areCertificatesDirty = false;
     this.#devices ??= wantedDevices(snapshot);
+    this.#directories ??= awaitedDirectories(snapshot);
     // A task may have to stop without a change of the mesh, if it was draining before.
     const areTasksDirty = changes.mesh === "all" || changes.mesh.serviceIDs.size > 0;
     if (this.#mesh !== before || areTasksDirty)
@@ -173,6 +180,7 @@ export class NodeUpdates {
       session.syncMesh(this.#mesh);
       if (this.#tunnelKeys !== undefined) session.syncTunnelKeys(this.#tunnelKeys);
       session.syncWantedDevices(askedOf(snapshot.get("node", nodeID), this.#devices));
+      session.syncAwaitedDirectories(this.#directories);
       if (areNetworksDirty || changes.sessions.has(nodeID)) {
         session.syncNetworks(networksShownTo(snapshot, session.overlayIDs));
       }
@@ -274,4 +282,10 @@ function concernsDevices(change: Change): boolean {
   if (change.kind !== "service") return false;
   const versions = change.action === "update" ? [change.object, change.old] : [change.object];
   return versions.some((service) => devicePathsOfService(service).length > 0);
+}
+
+function concernsDirectories(change: Change): boolean {
+  if (change.kind !== "task") return false;
+  const versions = change.action === "update" ? [change.object, change.old] : [change.object];
+  return versions.some(mayAwaitDirectories);
 }

@@ -11,6 +11,7 @@ import {
   followedVolumesOf,
   hasCopy,
   hasDirectories,
+  listedOn,
 } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Change, Store, Transaction } from "../store/store.ts";
 import { withRequiredVolumes } from "./closed-copies.ts";
@@ -19,6 +20,7 @@ import { hasJobWritten } from "./job-claims.ts";
 import { isOnItsWay, isUsing, isWriting, planClaims } from "./plan-claims.ts";
 import { laterNodeOf } from "./rejoined-hosts.ts";
 import { callReaders, updateSpareCopies } from "./spare-copies.ts";
+import { claimRecordedBinds } from "./unclaimed-binds.ts";
 import { putClaims, putSpare } from "./volume-claim-writes.ts";
 import { placedClaims } from "./volume-claims.ts";
 
@@ -41,6 +43,7 @@ export class ClaimKeeper implements Startable {
       pass: async () => {
         await store.update((tx) => {
           const now = new Date(clock.now()).toISOString();
+          if (this.#isFirst) claimRecordedBinds(tx);
           updateSpareCopies(tx);
           const before = placedClaims(tx);
           putClaims(tx, planClaims(tx, { isFirst: this.#isFirst, now }));
@@ -74,7 +77,7 @@ function retireEarlierNodes(tx: Transaction): void {
     if (again === undefined) continue;
     for (const task of tx.tasksOfNode(old.id))
       if (isWanted(task) && followedVolumesOf(task).length > 0) dismiss(tx, task);
-    for (const volume of old.description?.localVolumes ?? [])
+    for (const volume of listedOn(old))
       if (hasCopy(again, volume) === true) putSpare(tx, volume, old.id);
   }
 }

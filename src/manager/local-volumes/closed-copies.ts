@@ -16,7 +16,7 @@ import {
   mountedVolumesOf,
 } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store/store.ts";
-import { requiredBindsOn } from "./bind-homes.ts";
+import { awaitedFormerCopiesOf } from "./former-copies.ts";
 import { isWorthKeeping, lossesOn } from "./losses.ts";
 import { freezeOf, isCopier, markOf, sentVolumesOf } from "./move-marks.ts";
 import { recordsOn } from "./stored-records.ts";
@@ -50,14 +50,13 @@ export function closedCopyOn(snapshot: Snapshot, task: Task, node: Node): Closed
 /** The node checks these itself. Files may vanish after the task's assignment, as in a reboot. */
 export function withRequiredVolumes(snapshot: Snapshot, task: Task, node: Node): Task {
   const { volumes, files, shares } = requiredOn(snapshot, task, node);
-  const { requiredVolumes, requiredFiles, requiredShares, requiredBinds, ...rest } = task;
+  const { requiredVolumes, requiredFiles, requiredShares, ...rest } = task;
   const required = present({
     requiredVolumes: volumes,
     requiredFiles: files,
     requiredShares: shares,
-    requiredBinds: requiredBindsOn(snapshot, task, node),
   });
-  const before = defined({ requiredVolumes, requiredFiles, requiredShares, requiredBinds });
+  const before = defined({ requiredVolumes, requiredFiles, requiredShares });
   return sameValue(required, before) ? task : { ...rest, ...required };
 }
 
@@ -75,7 +74,10 @@ function requiredOn(
   const names = directoriesOn(node, task).filter((name) => !task.oneOff?.restores?.includes(name));
   if (names.length === 0) return { volumes: [], files: [], shares: [] };
   const records = [...recordsOn(node).filter(isWorthKeeping), ...lossesOn(snapshot, node)];
-  const files = names.filter((name) => isAwaited(snapshot, asReplica(task), node, name, records));
+  const successors = awaitedFormerCopiesOf(snapshot, asReplica(task)).map(({ successor }) => successor);
+  const files = names.filter(
+    (name) => successors.includes(name) || isAwaited(snapshot, asReplica(task), node, name, records),
+  );
   return {
     volumes: files.filter((name) => !isBoundPath(name) && !bindsAgainOn(node, task, name)),
     files,
@@ -95,10 +97,9 @@ function isAwaited(
     const labels = serviceOf(snapshot, writer)?.spec.labels ?? ifRemoved;
     return labels !== undefined && staysWithVolumes(snapshot, labels);
   };
-  // Global services and bind mounts have no claims. A removed writer may be this task's service under its earlier name.
+  // Global services have no claims. A removed writer may be this task's service under its earlier name.
   const isAwaitedBy = (writer: CopyWriter) =>
-    (writer.slot === undefined || isBoundPath(name)) &&
-    stays(writer, task.serviceAnnotations.labels);
+    writer.slot === undefined && stays(writer, task.serviceAnnotations.labels);
   const claims = claimsOn(node).get(name) ?? [];
   return (
     claims.some((claim) => claim.wasListed && stays(claim)) ||

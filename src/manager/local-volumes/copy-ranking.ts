@@ -9,6 +9,7 @@ import {
   followedVolumesOf,
   hasFiles,
   hasVolume,
+  isFileOn,
   isInMemory,
   isSharedOn,
   mountedVolumesOf,
@@ -42,7 +43,7 @@ export interface Rank {
   readonly nodes: readonly Node[];
   /** Whether their disks have data for the task, or are about to get it. */
   readonly hasData: boolean;
-  /** False if they only have an empty volume, which a user may have created with its options. */
+  /** False if they only have a bind mount's file, or an empty volume, which a user may have created with its options. */
   readonly isAwaited: boolean;
 }
 
@@ -146,6 +147,7 @@ function* reasonsFor(
   }
   if (hasUnnamedOn(snapshot, task, volume, node)) yield "another's data";
   if (claims.length > 0) yield "another's data";
+  if (isFileOn(node, volume)) return yield* isOfReplica ? [] : (["empty"] as const);
   const isListed = hasVolume(node, volume);
   // A running task whose volume the node does not list has one with a plugin or a network address.
   const isLocal = (user: Task) => isListed !== false || user.status.state !== "running";
@@ -157,7 +159,8 @@ function* reasonsFor(
     yield "a writer's use";
   const isEmpty = hasFiles(node, volume) === false;
   if (isListed === true && !isEmpty && copy?.state !== "spare") yield "listed";
-  if (isEmpty && !isOfReplica && spareStateOf(node, volume) === undefined) yield "empty";
+  if (isListed === true && isEmpty && !isOfReplica && spareStateOf(node, volume) === undefined)
+    yield "empty";
   // Readers that come before their writer gather on one node, where it joins them.
   const gathers = isOfReplica && !isWritten && writtenBy(snapshot.list("service")).has(volume);
   if (gathers || hasUser(isOther)) yield "no data";

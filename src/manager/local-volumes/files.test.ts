@@ -1,21 +1,25 @@
 /** The three rules, with nodes that look into their directories. test/sim/procedures types whole procedures. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { NODE_FEATURES } from "../../shared/cluster/nodes/node-features.ts";
 import type { EncodedRecord, Mount, NodeDescription } from "../../shared/cluster/objects.ts";
 import { makeNode } from "../../shared/cluster/testing/factories.ts";
 import { diagnoser } from "../causes/diagnosis.ts";
+import { removalRefusal } from "../causes/nodes/node-removal.ts";
 import { markAllUnknown, setNodeReachable } from "../dispatcher/nodes/node-writes.ts";
 import { SimulatedCluster } from "../orchestrator/testing/simulated-cluster.ts";
 import {
   DATA,
   deploy,
+  removeNode,
   scale,
   setPolicy,
   shutDown,
 } from "../orchestrator/testing/volume-clusters.ts";
 import { trialOn } from "../store/trial.ts";
 import { forgetCopies } from "./volume-choices.ts";
+import { putClaims } from "./volume-claim-writes.ts";
 
 const BIND: Mount = { type: "bind", source: "/srv", target: "/data" };
 const GLOBAL = { mode: { global: {} } };
@@ -26,7 +30,6 @@ type Look = "empty" | "filled" | "shared";
 async function started(mount = DATA, spec = {}, nodes = ["n1", "n2"]) {
   const cluster = await SimulatedCluster.of(nodes);
   const name = mount.source ?? "";
-  await setPolicy(cluster, "stay");
   /** The node reports its look into the directory, and this record of the task that ran first. */
   const report = async (
     id: string,
@@ -116,6 +119,87 @@ test("with leave, a task on an empty directory has a problem until a user replac
   ]);
   await it.report("n1", "filled", { ...LOST, isReplaced: true });
   assert.deepEqual(it.outcome(), ["n1:1"]);
+});
+
+const RENAMED = { ...DATA, source: "rows" };
+
+function mountInstead(cluster: SimulatedCluster, mount: Mount) {
+  return cluster.updateService("db", (spec) => {
+    const containerSpec = { ...spec.taskTemplate.containerSpec, mounts: [mount] };
+    return { ...spec, taskTemplate: { ...spec.taskTemplate, containerSpec } };
+  });
+}
+
+for (const [what, mount, waits] of [
+  ["another name", RENAMED, true],
+  ["another name, at the parent path", { ...RENAMED, target: "/" }, true],
+  ["a bind mount in its place", BIND, true],
+  ["another name, at another path", { ...RENAMED, target: "/database" }, false],
+] as const) {
+  test(`an update ${waits ? "waits" : "continues"} if the volume gets ${what}`, async () => {
+    await using it = await started();
+    const writers = [{ service: "db", serviceID: "db", slot: 1, taskID: "t", turn: 1 }];
+    await it.report("n1", "filled", {
+      ...FILES,
+      writers: writers.map((each) => ({ ...each, target: "/data" })),
+    });
+    await mountInstead(it.cluster, mount);
+    await it.cluster.advance(60_000);
+    const [task] = it.cluster.running("db");
+    assert.deepEqual(task?.spec.containerSpec.mounts, [waits ? DATA : mount]);
+    assert.equal(
+      /waits for its data, which is in volume data on n1/.test(it.outcome().join()),
+      waits,
+    );
+  });
+}
+
+test("with leave, a task on its renamed and empty volume has a problem", async () => {
+  await using it = await started(DATA, {}, ["n1"]);
+  await setPolicy(it.cluster, "leave");
+  await mountInstead(it.cluster, RENAMED);
+  const writer = { service: "db", serviceID: "db", slot: 1, target: "/data" };
+  await it.report("n1", "filled", [
+    { ...FILES, writers: [{ ...writer, taskID: "old", turn: 1 }] },
+    { ...FILES, volume: "rows", writers: [{ ...writer, taskID: "new", turn: 2, emptyTurn: 2 }] },
+  ]);
+  assert.deepEqual(it.outcome(), [
+    "n1:1",
+    "the task runs without its data, which is in volume data on n1",
+  ]);
+  await it.forget("n1");
+  assert.deepEqual(it.outcome(), ["n1:1"]);
+});
+
+for (const mount of [DATA, BIND]) {
+  test(`a node with the only copy of a ${mount.type} is not removed unasked, and is named afterwards`, async () => {
+    await using it = await started(mount);
+    await it.report("n1", "filled", FILES);
+    const refusalOf = (id: string) => {
+      const snapshot = it.cluster.store.view();
+      return removalRefusal(snapshot, snapshot.get("node", id) ?? assert.fail());
+    };
+    assert.match(
+      refusalOf("n1") ?? "",
+      new RegExp(`only copy of the data of db, in \\w+ ${mount.source}\\.`),
+    );
+    assert.equal(refusalOf("n2"), undefined);
+    await removeNode(it.cluster, "n1");
+    await it.cluster.advance(10_000);
+    assert.match(it.outcome().join(), /^n2:1,.*without its data.* on the removed node n1/);
+  });
+}
+
+test("a stopped replica of 0.8.0 returns to the bind mount that it has recorded", async () => {
+  await using it = await started(BIND);
+  await it.report("n1", "filled", FILES);
+  await scale(it.cluster, "db", 0);
+  await it.report("n2", "filled");
+  await it.cluster.changeNode("n1", { availability: "drain" });
+  await it.cluster.restart(() => it.cluster.store.update((tx) => putClaims(tx, [])));
+  await scale(it.cluster, "db", 1);
+  assert.match(it.outcome().join(), /^,.*waits for n1, which has its directory \/srv/);
+  assert.match(it.causes()[0]?.fix ?? "", /with :ro holds no task.*weft\.failover\.after=0/);
 });
 
 const DEVICE: Mount = {

@@ -19,7 +19,6 @@ import {
   hasFiles,
   hasVolume,
   isInMemory,
-  isLocalVolume,
   isSharedOn,
   mountedVolumesOf,
   writtenVolumesOf,
@@ -33,6 +32,7 @@ import { claimOn, withLeft, withoutOwnCopy } from "./volume-claim-writes.ts";
 import {
   claimKeyOf,
   hasReplica,
+  isMountedBy,
   locationOf,
   type PlacedClaim,
   placedClaims,
@@ -141,9 +141,7 @@ function isMissed(snapshot: Snapshot, { claim, place }: PlacedClaim, now: string
     claim.isAwaited === true ||
     openLossesOn(snapshot.get("node", place.nodeID)).some(({ volume }) => volume === claim.volume);
   if (service === undefined) return isAwaited;
-  const isMounted = (service.spec.taskTemplate?.containerSpec?.mounts ?? [])
-    .filter(isLocalVolume)
-    .some(({ source = "" }) => source === claim.volume || source.includes("{{"));
+  const isMounted = isMountedBy(service, claim.volume);
   const tasks = snapshot.tasksOfService(service.id);
   const isJustDeployed =
     Math.abs(Date.parse(now) - Date.parse(service.createdAt)) < REMOVAL_REPORT_MS &&

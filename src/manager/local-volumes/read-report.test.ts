@@ -69,7 +69,7 @@ const ROWS: readonly [string, keyof typeof STORES, string, EncodedRecord, ...str
   ["an earlier writer elsewhere", "usual", "n2", written("b", 4), "diverge n2"],
   ["a writer that left no files", "usual", "n2", written("b", 6, { content: "none" })],
   ["a writer on shared storage", "usual", "n2", written("b", 6, { isShared: true })],
-  ["a writer of a bind mount", "usual", "n2", written("b", 6, { volume: "/data" })],
+  ["a writer of a bind mount", "usual", "n2", written("b", 6, { volume: "/data" }), "claim n2"],
   ["a later writer", "n2 is unreported", "n2", written("b", 6), "distrust", "claim n2"],
   ["a later writer", "the wait for n2 was ended", "n2", written("b", 6), "distrust", "diverge n2"],
   ["an earlier writer", "n2 is given up", "n2", written("c", 1)],

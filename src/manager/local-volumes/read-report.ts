@@ -1,5 +1,5 @@
 /** Decides what a node's report changes. README.md has the rules, and `takeReport` applies the result. Pure. */
-import { defined, present } from "../../base/data/defined.ts";
+import { defined } from "../../base/data/defined.ts";
 import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
 import type {
   CopyRecord,
@@ -10,7 +10,6 @@ import type {
 } from "../../shared/cluster/objects.ts";
 import {
   contentOf,
-  isBoundPath,
   isMissing,
   isSameWriter,
   JOB_SLOT,
@@ -58,16 +57,10 @@ export function storedRecordsOf(
   before: Node,
   reported: readonly CopyRecord[],
 ): readonly StoredRecord[] {
-  return reported.map((record) => {
-    const forgottenTasks = storedOf(before, record)?.forgottenTasks?.filter((id) =>
-      record.writers.some(({ taskID }) => taskID === id),
-    );
-    return {
-      ...record,
-      ...defined({ loss: lossOf(snapshot, before, record) }),
-      ...present({ forgottenTasks }),
-    };
-  });
+  return reported.map((record) => ({
+    ...record,
+    ...defined({ loss: lossOf(snapshot, before, record) }),
+  }));
 }
 
 function lossOf(snapshot: Snapshot, before: Node, record: CopyRecord): StoredRecord["loss"] {
@@ -79,7 +72,7 @@ function lossOf(snapshot: Snapshot, before: Node, record: CopyRecord): StoredRec
   // A user who removes first the service and then the volume wants a fresh start.
   const needsIt = ({ serviceID, slot }: CopyWriter) =>
     snapshot.get("service", serviceID) !== undefined &&
-    (slot === undefined || isBoundPath(volume) || claimsOn(before).has(volume));
+    (slot === undefined || claimsOn(before).has(volume));
   const isOpen =
     state.kind === "deleted" ? writers.some(needsIt) : !isUnneeded(snapshot, volume, before);
   return isOpen ? "open" : undefined;
@@ -120,7 +113,7 @@ export function readReport(snapshot: Snapshot, before: Node, node: Node): readon
       record.generation === report.old?.generation && record.isSent === report.old.isSent;
     if (isSame && !hasReturned(report)) return [];
     const ofHost = ofEarlierNodes(report);
-    if (isBoundPath(volume) || contentOf(record) === "shared") return ofHost;
+    if (contentOf(record) === "shared") return ofHost;
     if (isClone(report)) return [{ kind: "give up", volume, nodeID: node.id }];
     const writes = [...ofWriters(report), ...ofStaleCopies(report)];
     return [...ofOldStore(report), ...ofHost, ...writes, ...ofMoves(report, writes)];

@@ -15,12 +15,10 @@ import {
   hasFiles,
 } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store/store.ts";
-import { bindHomesOf, mayLeaveFor } from "./bind-homes.ts";
 import { type Copy, copiesOf, copyOn, isUsersCopy } from "./copies.ts";
 import { type NewUsers, type Rank, rankedNodes } from "./copy-ranking.ts";
-import { lostPathOf } from "./losses.ts";
+import { awaitedFormerCopiesOf } from "./former-copies.ts";
 import { freezeOf } from "./move-marks.ts";
-import { laterNodeOf } from "./rejoined-hosts.ts";
 import { isDeletedOn } from "./stored-records.ts";
 import { awaitedNodesFor } from "./unreported-nodes.ts";
 import { claimKeyOf, claimKeysOn, claimsMadeBy, hasClaimOn, locationOf } from "./volume-claims.ts";
@@ -30,7 +28,11 @@ export type TaskPlace =
   /** No volume binds the task. */
   | { readonly kind: "free" }
   | { readonly kind: "wait"; readonly reason: "move"; readonly move: VolumeMove }
-  | { readonly kind: "wait"; readonly reason: "missing" | "unreported"; readonly copy: Copy }
+  | {
+      readonly kind: "wait";
+      readonly reason: "missing" | "unreported" | "former";
+      readonly copy: Copy;
+    }
   | {
       readonly kind: "run";
       /** The nodes with the data. They are equally good. */
@@ -48,14 +50,11 @@ export function placeOf(snapshot: Snapshot, task: Task, newUsers?: NewUsers): Ta
   if (move !== undefined) return { kind: "wait", reason: "move", move };
   if (!hasDirectories(task)) return FREE;
   const policy = volumePolicyOf(snapshot, task.serviceAnnotations.labels);
-  const lost = policy === "leave" ? undefined : lostPathOf(snapshot, task);
-  if (lost !== undefined && isAllowed(task, lost.node))
-    return {
-      kind: "wait",
-      reason: "missing",
-      copy: unclaimedCopy(lost.path, lost.node, "missing"),
-    };
-  if (followedVolumesOf(task).length === 0) return placeByBinds(snapshot, task) ?? FREE;
+  const formers = awaitedFormerCopiesOf(snapshot, task);
+  const former = formers.find(({ successor }) => !mayFindFiles(snapshot, task, successor));
+  const left = former && copyOn(snapshot, former.volume, former.node.id);
+  if (left !== undefined) return { kind: "wait", reason: "former", copy: left };
+  if (followedVolumesOf(task).length === 0) return FREE;
   for (const { name: volume, isWritten } of followedVolumesOf(task)) {
     const [node] = isWritten ? awaitedNodesFor(snapshot, task, volume) : [];
     // The wait for the node with the claimed copy has its own advice.
@@ -88,8 +87,11 @@ export function placeOf(snapshot: Snapshot, task: Task, newUsers?: NewUsers): Ta
     .list("node")
     .filter((node) => isAllowed(task, node) || (stays && hasClaimOn(node, task)));
   const [best, ...others] = rankedNodes(snapshot, task, allowed, newUsers);
-  const byBinds = best?.hasData || best?.isAwaited ? undefined : placeByBinds(snapshot, task);
-  if (best === undefined || byBinds !== undefined) return byBinds ?? FREE;
+  // A new volume that binds a device has its files where the former one is.
+  const homes = formers.map(({ node }) => node).filter((node) => allowed.includes(node));
+  if (homes.length > 0 && best?.hasData !== true)
+    return { kind: "run", nodes: homes, waitMs: Number.POSITIVE_INFINITY, fallbacks: [] };
+  if (best === undefined) return FREE;
   const { nodes, hasData } = best;
   const isDown = (node: Node) => nodeStateOf(node).kind !== "ready" && !isDrainedOrGone(node);
   const mayLeave = policy === "leave" || (policy === "stay-unless-down" && nodes.every(isDown));
@@ -97,30 +99,12 @@ export function placeOf(snapshot: Snapshot, task: Task, newUsers?: NewUsers): Ta
   return { kind: "run", nodes, waitMs, fallbacks: others.map((rank) => rank.nodes) };
 }
 
-/** Any other node may have files too, and only it can look. So the task waits on such a node, and not for this one. */
-function placeByBinds(snapshot: Snapshot, task: Task): TaskPlace | undefined {
-  const homes = bindHomesOf(snapshot, task);
-  const [first] = homes;
-  if (first === undefined) return undefined;
-  const home = laterNodeOf(snapshot, first.node) ?? first.node;
-  if (task.nodeID === undefined && hasRejected(snapshot, home, task)) return undefined;
-  const filled = snapshot
+/** Whether a node that may take the task has files in the volume, or has yet to look. */
+function mayFindFiles(snapshot: Snapshot, task: Task, volume: string): boolean {
+  return snapshot
     .list("node")
-    .filter((node) => node !== home && homes.every(({ record }) => hasFiles(node, record.volume)));
-  const waitMs = mayLeaveFor(snapshot, task, home)
-    ? waitMsOf(snapshot, task, { nodes: [home], hasData: true, isAwaited: true })
-    : 0;
-  return { kind: "run", nodes: [home], waitMs, fallbacks: [filled] };
-}
-
-/** Whether the node has rejected the slot's previous task, as without the source of another mount. */
-function hasRejected(snapshot: Snapshot, node: Node, task: Task): boolean {
-  const previous = snapshot
-    .tasksOfService(task.serviceID)
-    .filter(({ id, slot }) => slot === task.slot && id !== task.id)
-    .sort((a, b) => a.createdAt.localeCompare(b.createdAt))
-    .at(-1);
-  return previous?.nodeID === node.id && previous.status.state === "rejected";
+    .filter((node) => isAllowed(task, node) && (task.slot !== undefined || node.id === task.nodeID))
+    .some((node) => hasCopy(node, volume) !== false || bindsAgainOn(node, task, volume));
 }
 
 function unclaimedCopy(volume: string, node: Node, state: Copy["state"]): Copy {

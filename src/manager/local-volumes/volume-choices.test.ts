@@ -331,5 +331,8 @@ test("the advice for an unmet constraint names the node with the data", async ()
       status: { ...node.status, state: "down", message: STATUS_MESSAGES.left },
     });
   });
-  assert.match(causes(cluster)[0]?.fix ?? "", /^Let n2 join again[^']*'docker node rm n2'[^']*$/);
+  assert.match(
+    causes(cluster)[0]?.fix ?? "",
+    /^Let n2 join again[^']*'docker node rm --force n2'[^']*$/,
+  );
 });

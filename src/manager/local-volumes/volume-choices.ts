@@ -1,10 +1,9 @@
 /** A user's choice between the copies of a local volume: `weft volume return` and `weft volume forget`. */
-import { present } from "../../base/data/defined.ts";
+
 import { ConflictError, NotFoundError } from "../../base/errors.ts";
 import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
 import { canHostTasks, nodeStateOf, presenceOf } from "../../shared/cluster/nodes/node-state.ts";
 import {
-  type CopyRecord,
   isTaskStateAtLeast,
   type Node,
   type Service,
@@ -12,18 +11,18 @@ import {
   type VolumePlace,
 } from "../../shared/cluster/objects.ts";
 import { isInPhase, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
-import { isBoundPath, JOB_SLOT } from "../../shared/cluster/volumes/copy-records.ts";
+import { JOB_SLOT, nounOf } from "../../shared/cluster/volumes/copy-records.ts";
 import {
   directoriesOn,
   followedVolumesOf,
   hasCopy,
   lackOn,
-  mountedVolumesOn,
 } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot, Transaction } from "../store/store.ts";
 import { copyOn } from "./copies.ts";
 import { dataElsewhere } from "./data-elsewhere.ts";
 import { dismiss, mayBeReplaced } from "./dismissals.ts";
+import { awaitedFormerCopiesOf, type FormerCopy } from "./former-copies.ts";
 import { isUsing } from "./plan-claims.ts";
 import { exempt, isWaived } from "./unreported-nodes.ts";
 import {
@@ -47,7 +46,7 @@ export function returnToCopy(tx: Transaction, volume: string, node: Node): void 
   const place = locationOf(node);
   if (hasCopy(node, volume) === false)
     throw new ConflictError(
-      `volume ${volume} is ${lackOn(node, volume)} on ${place.name}: see 'weft volume ls'`,
+      `${nounOf(volume)} is ${lackOn(node, volume)} on ${place.name}: see 'weft volume ls'`,
     );
   const isThere = ({ nodeID }: VolumePlace) => nodeID === node.id;
   const before = placedClaims(tx);
@@ -78,7 +77,7 @@ export function returnToCopy(tx: Transaction, volume: string, node: Node): void 
   const endsWait = tx.list("node").some((each) => each.unreported && !isWaived(each, volume));
   if (moving.length === 0 && returning.length === 0 && !endsWait) {
     throw new NotFoundError(
-      `no task can return to volume ${volume} on ${place.name}: see 'weft volume ls'`,
+      `no task can return to ${nounOf(volume)} on ${place.name}: see 'weft volume ls'`,
     );
   }
   for (const task of moving) checkTakes(node, tx.get("service", task.serviceID));
@@ -149,8 +148,12 @@ function homeOf(
 
 /** Ends the claims on these nodes' copies. A task on an absent one of them does not take its slot back. */
 export function forgetCopies(tx: Transaction, volume: string, nodeIDs: ReadonlySet<string>): void {
+  const outdated = [...nodeIDs]
+    .flatMap((nodeID) => tx.tasksOfNode(nodeID))
+    .filter((task) => leavesCopy(tx, task, volume));
+  // Such a task would claim the copy again.
+  for (const task of outdated) dismiss(tx, task);
   forgetLeftCopies(tx, volume, nodeIDs);
-  if (isBoundPath(volume)) for (const nodeID of nodeIDs) forgetBind(tx, volume, nodeID);
   exempt(tx, [{ volume }], nodeIDs);
   const claims = placedClaims(tx).flatMap((each) =>
     each.claim.volume === volume && nodeIDs.has(each.place.nodeID)
@@ -167,37 +170,17 @@ export function forgetCopies(tx: Transaction, volume: string, nodeIDs: ReadonlyS
   }
 }
 
-/** Gives up the files in the node's directory, except those of the replicas that stay there. */
-function forgetBind(tx: Transaction, path: string, nodeID: string): void {
-  const node = tx.get("node", nodeID);
-  if (node?.copyRecords === undefined) return;
-  for (const task of tx.tasksOfNode(nodeID).filter(isWanted).filter(mayBeReplaced)) {
-    const isAway = task.slot !== undefined && presenceOf(task, node) !== "present";
-    if (isAway && directoriesOn(node, task).includes(path)) dismiss(tx, task);
-  }
-  const copyRecords = node.copyRecords.map((record) =>
-    record.volume === path
-      ? { ...record, ...present({ forgottenTasks: leaversOf(tx, node, record) }) }
-      : record,
-  );
-  tx.put("node", { ...node, copyRecords });
-}
-
-/** The IDs of the record's writers that have left the node, or have a successor on another one. */
-export function leaversOf(
-  snapshot: Snapshot,
-  node: Node,
-  { writers }: Pick<CopyRecord, "writers">,
-): string[] {
-  const stays = (task: Task | undefined) =>
-    task !== undefined &&
-    isWanted(task) &&
-    presenceOf(task, node) === "present" &&
+/** Whether the task runs only because its successor, which has another volume, waits for the files of this one. */
+function leavesCopy(snapshot: Snapshot, task: Task, volume: string): boolean {
+  const isOfCopy = (former: FormerCopy) =>
+    former.volume === volume && former.node.id === task.nodeID;
+  return (
+    isInPhase(task, "starting", "running") &&
     snapshot
       .tasksOfService(task.serviceID)
-      .filter((other) => task.slot !== undefined && other.slot === task.slot && isWanted(other))
-      .every(({ nodeID }) => nodeID === node.id);
-  return writers.map(({ taskID }) => taskID).filter((id) => !stays(snapshot.get("task", id)));
+      .filter((next) => next.id !== task.id && next.slot === task.slot && isWanted(next))
+      .some((next) => awaitedFormerCopiesOf(snapshot, next).some(isOfCopy))
+  );
 }
 
 /** Whether a task uses the node's copy or is about to. No user can give that copy up. */
@@ -207,7 +190,8 @@ export function isCopyInUse(snapshot: Snapshot, volume: string, nodeID: string):
   const isPlaced = (task: Task) => isInPhase(task, "starting", "running", "stopping");
   return snapshot
     .tasksOfNode(nodeID)
-    .some((task) => isPlaced(task) && mountedVolumesOn(node, task).includes(volume));
+    .filter((task) => isPlaced(task) && directoriesOn(node, task).includes(volume))
+    .some((task) => !leavesCopy(snapshot, task, volume));
 }
 
 /** Gives up the writes of the replicas that have left these copies. Other tasks may continue to use them. */

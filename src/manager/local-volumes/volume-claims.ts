@@ -1,5 +1,7 @@
 /** The records of the nodes on which replicas have their data. */
+
 import { onceForEach } from "../../base/data/memo.ts";
+import { canonicalHostPath } from "../../base/disk/host-path.ts";
 import type {
   Node,
   Service,
@@ -10,7 +12,11 @@ import type {
 } from "../../shared/cluster/objects.ts";
 import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { JOB_SLOT, writerOf } from "../../shared/cluster/volumes/copy-records.ts";
-import { followedVolumesOf, hasCopy } from "../../shared/cluster/volumes/local-volumes.ts";
+import {
+  followedVolumesOf,
+  hasCopy,
+  isDirectory,
+} from "../../shared/cluster/volumes/local-volumes.ts";
 import { findCluster } from "../store/queries/finders.ts";
 import type { Snapshot } from "../store/store.ts";
 
@@ -50,6 +56,16 @@ export function serviceOf(
   { service }: Pick<VolumeClaim, "service">,
 ): Service | undefined {
   return byName(snapshot.list("service")).get(service);
+}
+
+/** Whether the service's present version mounts the volume. A template may stand for any name. */
+export function isMountedBy({ spec }: Service, volume: string): boolean {
+  return (spec.taskTemplate?.containerSpec?.mounts ?? [])
+    .filter(isDirectory)
+    .some(
+      ({ type, source = "" }) =>
+        source.includes("{{") || (type === "bind" ? canonicalHostPath(source) : source) === volume,
+    );
 }
 
 /** Whether the claim's service has this replica. A service that has shrunk may keep a slot above its number of replicas. */

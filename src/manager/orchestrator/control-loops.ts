@@ -3,7 +3,6 @@
 import type { Startable } from "../../base/lifecycle.ts";
 import { Allocator, type AllocatorComponents } from "../allocator/allocator.ts";
 import { ClaimKeeper } from "../local-volumes/claim-keeper.ts";
-import { BindRecall } from "../scheduler/bind-recall.ts";
 import { Scheduler } from "../scheduler/scheduler.ts";
 import { Orchestrator, type OrchestratorComponents } from "./orchestrator.ts";
 import { PayloadReaper } from "./reapers/payload-reaper.ts";
@@ -18,7 +17,6 @@ export function startControlLoops(
     new Orchestrator(components),
     new Allocator(components),
     new Scheduler(components),
-    new BindRecall(components),
     new TaskReaper(components),
     new PayloadReaper(components),
   ];

@@ -80,7 +80,8 @@ for (const [what, act] of Object.entries(RESTARTS)) {
 
 for (const [what, spec, mount] of [
   ["a cache", { labels: { "weft.failover.after": "0" } }, DATA],
-  ["a bind mount", {}, { type: "bind", source: "/srv", target: "/data" }],
+  ["a read-only bind mount", {}, { type: "bind", source: "/srv", target: "/data", readOnly: true }],
+  ["a system's path", {}, { type: "bind", source: "/var/lib/docker/", target: "/data" }],
   ["an anonymous volume", {}, { type: "volume", target: "/data" }],
   ["a volume for each task", {}, { ...DATA, source: "data-{{.Task.ID}}" }],
   ["a volume for each node", {}, { ...DATA, source: "data-{{.Node.Hostname}}" }],

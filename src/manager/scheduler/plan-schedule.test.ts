@@ -46,6 +46,7 @@ function planned(snapshot: Snapshot, failures = new RecentFailures(), nowMs = 0)
   const { tasks } = planSchedule(snapshot, inOrder(snapshot.list("task").filter(isPending)), {
     failures,
     waits: new HomeWaits(),
+    lookWaits: new HomeWaits(),
     nowMs,
     monotonicMs: nowMs,
     isOutOfTime: () => false,

@@ -14,7 +14,7 @@ import {
   replacesServingTask,
 } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { followedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
-import { bindHomesOf } from "../local-volumes/bind-homes.ts";
+import { awaitsLooks } from "../local-volumes/awaited-directories.ts";
 import { withRequiredVolumes } from "../local-volumes/closed-copies.ts";
 import { NewUsers } from "../local-volumes/copy-ranking.ts";
 import { withTurn } from "../local-volumes/stored-records.ts";
@@ -33,7 +33,10 @@ const PENDING_MESSAGE = "pending task scheduling";
 const AWAITS_COPY = {
   missing: "waiting for its missing volume",
   unreported: "waiting for a node that may have its volume",
+  former: "waiting for the files of its former volume",
 };
+/** A first task is placed without the answers that nodes have not given in this time. */
+const LOOKS_MS_MAX = 5_000;
 
 export interface SchedulePlan {
   /** Tasks with a new node or a new reason why they have none. */
@@ -45,6 +48,8 @@ export interface SchedulePlan {
 export interface ScheduleInit {
   readonly failures: RecentFailures;
   readonly waits: HomeWaits;
+  /** The waits for the nodes' looks into a first task's directories. */
+  readonly lookWaits: HomeWaits;
   readonly nowMs: number;
   readonly monotonicMs: number;
   /** Ends the plan early. The other tasks follow in the next one. */
@@ -148,8 +153,6 @@ class ServiceGroup {
     const first = this.#first;
     // A volume on one node can rule out all others for the next task.
     if (needsVolumes(first) || followedVolumesOf(first).length > 0) return task === first;
-    if ([first, task].some((each) => bindHomesOf(this.#init.snapshot, each).length > 0))
-      return task === first;
     // The limit for each node depends on the slot whose task leaves.
     if ([first, task].some(this.#init.isLimitedSuccessor)) return task === first;
     return (
@@ -163,7 +166,7 @@ class ServiceGroup {
 
   place(task: Task, now: string): Task {
     // A refusal would begin the wait after which a task starts elsewhere.
-    if (this.#awaitsReports) return task;
+    if (this.#awaitsReports || this.#awaitsLooks(task)) return task;
     const place = placeOf(this.#init.snapshot, task, this.#init.newUsers);
     if (place.kind === "wait")
       return place.reason === "move" ? task : refused(task, AWAITS_COPY[place.reason], now);
@@ -179,6 +182,11 @@ class ServiceGroup {
     if (retried !== undefined) return retried;
     this.#refusal ??= this.#pipeline.explain([...this.#infos.values()]);
     return refused(task, this.#refusal, now);
+  }
+
+  #awaitsLooks(task: Task): boolean {
+    const { snapshot, lookWaits, monotonicMs } = this.#init;
+    return awaitsLooks(snapshot, task) && !lookWaits.isOver(task.id, LOOKS_MS_MAX, monotonicMs);
   }
 
   /** Puts the task on a node with its local volumes, or lets it wait for one. Undefined if any node will do. */

@@ -26,6 +26,7 @@ export class Scheduler implements Startable {
   readonly #reconciler: Reconciler;
   readonly #failures = new RecentFailures();
   readonly #waits = new HomeWaits();
+  readonly #lookWaits = new HomeWaits();
   #timer: Timer | undefined;
   /** When the present round began, by the monotonic clock. */
   #roundMs = 0;
@@ -78,7 +79,8 @@ export class Scheduler implements Startable {
   #followPending({ kind, action, object }: Change): void {
     if (kind !== "task") return;
     if (action !== "remove" && isPending(object)) this.#pending.add(object.id);
-    else if (this.#pending.delete(object.id)) this.#waits.forget(object.id);
+    else if (this.#pending.delete(object.id))
+      for (const waits of [this.#waits, this.#lookWaits]) waits.forget(object.id);
   }
 
   #recordFailure(change: Change): void {
@@ -109,6 +111,7 @@ export class Scheduler implements Startable {
       const plan = planSchedule(tx, tasks, {
         failures: this.#failures,
         waits: this.#waits,
+        lookWaits: this.#lookWaits,
         nowMs: this.#clock.now(),
         monotonicMs,
         isOutOfTime: passBudget(this.#clock),
@@ -126,7 +129,8 @@ export class Scheduler implements Startable {
   /** The round has seen the waits that ended before it began. */
   #armTimer(): void {
     this.#timer?.cancel();
-    const delayMs = this.#waits.nextEndAfter(this.#roundMs) - this.#clock.monotonic();
+    const ends = [this.#waits, this.#lookWaits].map((waits) => waits.nextEndAfter(this.#roundMs));
+    const delayMs = Math.min(...ends) - this.#clock.monotonic();
     if (!Number.isFinite(delayMs)) return;
     this.#timer = this.#clock.timer("volume wait", Math.max(0, delayMs), () => this.#planAgain());
   }

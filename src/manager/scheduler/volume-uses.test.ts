@@ -68,6 +68,7 @@ async function scheduled(
   const { tasks } = planSchedule(store.view(), pending, {
     failures: new RecentFailures(),
     waits: new HomeWaits(),
+    lookWaits: new HomeWaits(),
     nowMs: 0,
     monotonicMs: 0,
     isOutOfTime: () => false,

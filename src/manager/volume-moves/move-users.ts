@@ -1,4 +1,5 @@
 /** Finds the tasks and services that a move of local volumes concerns. Pure. */
+
 import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
 import {
   isTaskStateAtLeast,
@@ -7,6 +8,7 @@ import {
   type Task,
 } from "../../shared/cluster/objects.ts";
 import { hasEnded, isInPhase } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { isBoundPath } from "../../shared/cluster/volumes/copy-records.ts";
 import {
   followedVolumesOf,
   followsVolumes,
@@ -53,7 +55,7 @@ export function servicesOn(
   });
 }
 
-/** The node's volumes that tasks follow, in the groups that have to move together. */
+/** The node's named volumes that tasks follow, in the groups that have to move together. */
 export function volumeGroupsOn(snapshot: Snapshot, node: Node): readonly (readonly string[])[] {
   const ofTasks = snapshot
     .tasksOfNode(node.id)
@@ -67,7 +69,8 @@ export function volumeGroupsOn(snapshot: Snapshot, node: Node): readonly (readon
     claims.map(({ volume }) => volume),
   );
   let groups: readonly (readonly string[])[] = [];
-  for (const names of [...ofTasks, ...ofClaims].filter(({ length }) => length > 0)) {
+  for (const all of [...ofTasks, ...ofClaims]) {
+    const names = all.filter((name) => !isBoundPath(name));
     const joined = groups.filter((group) => names.some((name) => group.includes(name)));
     const others = groups.filter((group) => !joined.includes(group));
     groups = [...others, [...new Set([...names, ...joined.flat()])].sort()];

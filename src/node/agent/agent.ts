@@ -380,6 +380,10 @@ export class Agent implements Startable, SessionHandler {
     this.#devices.watch(paths);
   }
 
+  onAwaitedDirectories(names: readonly string[]): void {
+    this.#copies.lookFor(names);
+  }
+
   /** Sets whether a peer gets no packets through the tunnel. */
   setTunnelBroken(isBroken: boolean): void {
     if (isBroken !== this.#facts.now.tunnelBroken) this.#facts.set("tunnelBroken", isBroken);

@@ -7,12 +7,16 @@ import { systemClock } from "../../base/clock.ts";
 import { isTemporary } from "../../base/errors.ts";
 import { silentLogger } from "../../base/logger.ts";
 import { systemRandom } from "../../base/random.ts";
+import { FakeClock } from "../../base/testing/fake-clock.ts";
 import type { Labels, Mount, Task, TaskState } from "../../shared/cluster/objects.ts";
-import { makeTask } from "../../shared/cluster/testing/factories.ts";
+import { makeNode, makeTask } from "../../shared/cluster/testing/factories.ts";
+import { hasFiles, hasVolume } from "../../shared/cluster/volumes/local-volumes.ts";
 import { encodeRecord } from "../../shared/cluster/volumes/record-format.ts";
 import { FakeEngine } from "../engine/testing/fake-engine.ts";
 import { COPY_RECORDS_FILE, CopyRecorder } from "./copy-recorder.ts";
+import { DirectoryWatch } from "./directory-watch.ts";
 import { FactTable } from "./facts.ts";
+import { volumeReportOf } from "./volume-report.ts";
 
 const BIND = { type: "bind", source: "/srv" } as const;
 
@@ -122,7 +126,7 @@ test("a task waits on a volume that has lost its files, until they are back", as
   const next = { ...writer("t2"), requiredFiles: ["data"] };
   engine.setFiles("data", false);
   await assert.rejects(recorder.requireFiles(next), isTemporary);
-  assert.deepEqual((await recorder.localVolumes()).emptyVolumes, ["data"]);
+  assert.deepEqual((await recorder.localVolumes()).names.emptyVolumes, ["data"]);
   engine.setFiles("data", true);
   await recorder.requireFiles(next);
   assert.deepEqual(await lines(), ["t1 files"]);
@@ -174,7 +178,7 @@ test("a user's files replace a deleted copy, and an image's files do not", async
   await recorder.creating(writer("t2"), async () => {
     engine.createVolume("data");
     engine.setFiles("data", true);
-    assert.deepEqual((await recorder.localVolumes()).emptyVolumes, ["data"]);
+    assert.deepEqual((await recorder.localVolumes()).names.emptyVolumes, ["data"]);
   });
   const { run, lines } = await start();
   await run(writer("t2"));
@@ -256,7 +260,7 @@ test("a node without the shared mount rejects the task for good", async (t) => {
   await recorder.requireFiles(task);
   await run(task);
   assert.deepEqual(await lines(), ["t1 shared provided"]);
-  assert.deepEqual(JSON.parse(readFileSync(path, "utf8")).copies, [], "0.7.0 reads no path");
+  assert.deepEqual(JSON.parse(readFileSync(path, "utf8")).copies, []);
 });
 
 test("a task with files elsewhere waits on an empty directory, and not on a missing one", async (t) => {
@@ -331,4 +335,69 @@ test("a damaged file that cannot be replaced stops no writer", async (t) => {
   const { run, lines } = await start();
   await run(writer("t1"));
   assert.deepEqual(await lines(), ["t1 files"]);
+});
+
+test("a look that has not finished starts no task, and changes no record", async (t) => {
+  const { engine, recorder, lines } = await written(t);
+  engine.setFiles("data", false);
+  engine.lookInto = async (paths) =>
+    paths.map(() => ({ storage: "late", identity: "", mountPoint: "" }));
+  const task = { ...writer("t2"), requiredFiles: ["data"] };
+  await assert.rejects(recorder.requireFiles(task), isTemporary);
+  await assert.rejects(recorder.record(task), isTemporary);
+  recorder.lookFor(["data"]);
+  assert.deepEqual((await recorder.localVolumes()).names.lookedFor, []);
+  assert.deepEqual(await lines(), ["t1 files"]);
+});
+
+for (const [how, empty] of Object.entries({
+  "its files are taken away": (engine: FakeEngine) => engine.setFiles("/srv", false),
+  "it is made anew": (engine: FakeEngine) => engine.directories.make("/srv"),
+})) {
+  test(`a job's directory is no loss after ${how}`, async (t) => {
+    const { engine, start } = makeHost(t);
+    engine.directories.make("/srv");
+    const { run, lines } = await start();
+    await run({ ...writer("t1", BIND), jobIteration: 1 });
+    empty(engine);
+    assert.deepEqual(await lines(), ["t1 none"]);
+  });
+}
+
+test("a job's directory is missing while its disk is away", async (t) => {
+  const { engine, start } = makeHost(t);
+  engine.directories.mount("/srv", engine.directories.newDisk());
+  const { run, lines } = await start();
+  await run({ ...writer("t1", BIND), jobIteration: 1 });
+  engine.directories.unmount("/srv");
+  assert.deepEqual(await lines(), ["t1 files missing"]);
+});
+
+test("a node reads each second only the empty directories for which a task waits", async (t) => {
+  const [engine, clock] = [new FakeEngine(), new FakeClock()];
+  const lookInto = t.mock.method(engine, "lookInto");
+  const paths = ["/idle", "/awaited", "/written"];
+  for (const path of paths) engine.directories.make(path);
+  const watch = new DirectoryWatch({ engine, clock }, () => {});
+  t.after(() => watch.stop());
+  await watch.watch(paths, { awaited: ["/awaited"], written: ["/written"] });
+  const readAfter = async (seconds: number) => {
+    for (let left = seconds; left > 0; left--) await clock.advance(1_000);
+    return lookInto.mock.calls.at(-1)?.arguments[0];
+  };
+  assert.deepEqual(await readAfter(1), ["/awaited", "/written"]);
+  assert.deepEqual(await readAfter(29), paths);
+  assert.deepEqual(await readAfter(1), ["/awaited"]);
+});
+
+test("the thousands of volumes of a CI runner leave room for a database's facts", async (t) => {
+  const { engine, recorder, facts } = await written(t);
+  const others = Array.from({ length: 3_000 }, (_, at) => `runner-${at}-cache-${"f".repeat(64)}`);
+  for (const name of others) engine.createVolume(name);
+  const report = volumeReportOf(await recorder.localVolumes(), facts.now.copyRecords);
+  const node = makeNode({ description: report });
+  assert.ok(JSON.stringify(report).length < 40_000);
+  assert.deepEqual([hasFiles(node, "data"), report.copyRecords?.length], [true, 1]);
+  assert.ok(others.every((name) => hasVolume(node, name)));
+  assert.equal(hasVolume(node, "another"), false);
 });

@@ -1,7 +1,8 @@
 /** Records who writes each local volume and bound path of this host, and whether it has files. */
+
 import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
-import { present } from "../../base/data/defined.ts";
+import { defined } from "../../base/data/defined.ts";
 import { ConflictError, UnavailableError } from "../../base/errors.ts";
 import { Reconciler } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
@@ -11,7 +12,6 @@ import {
   type Directory,
   isTerminal,
   type Mount,
-  type NodeDescription,
   type Task,
 } from "../../shared/cluster/objects.ts";
 import { sameValue } from "../../shared/cluster/same-value.ts";
@@ -29,23 +29,21 @@ import {
   boundDeviceOf,
   directoryNameOf,
   isLocalVolume,
-  recordedVolumesOf,
+  mountedVolumesOf,
+  type RecordedMount,
+  recordedMountsOf,
 } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Engine, VolumePath } from "../engine/engine.ts";
 import { readCopyFile, writeCopyFile } from "./copy-file.ts";
-import { CopySightings } from "./copy-sightings.ts";
+import { CopySightings, LateLookError } from "./copy-sightings.ts";
 import { DirectoryWatch, isEmpty } from "./directory-watch.ts";
 import type { FactsOf } from "./facts.ts";
+import { type VolumeListing, volumeNamesOf } from "./volume-report.ts";
 
 export const COPY_RECORDS_FILE = "volumes.json";
 /** Beyond this number of volumes, or of bound paths, the oldest records go, first those of missing copies. */
 const RECORDS_MAX = 128;
 const RETRY_MS = 30_000;
-
-export type VolumeNames = Pick<
-  NodeDescription,
-  "localVolumes" | "memoryVolumes" | "emptyVolumes" | "filledVolumes" | "sharedVolumes"
->;
 
 export interface CopyRecorderComponents {
   readonly facts: FactsOf<"CopyRecorder">;
@@ -67,6 +65,8 @@ export class CopyRecorder {
   #inherited: readonly Task[] = [];
   /** The same tasks, until each has its records. */
   #unrecorded: readonly Task[] = [];
+  /** The volumes and bound paths for which a task waits, on any node. */
+  #awaited: readonly string[] = [];
   /** The generations that had a writer at their last look. */
   readonly #written = new Set<string>();
 
@@ -119,6 +119,12 @@ export class CopyRecorder {
     await this.#file.stop();
   }
 
+  lookFor(names: readonly string[]): void {
+    if (sameValue(names, this.#awaited)) return;
+    this.#awaited = names;
+    this.#lookAgain();
+  }
+
   /** Throws if the task would start on an empty directory in place of its files. */
   async requireFiles(task: Task): Promise<void> {
     for (const name of task.requiredFiles ?? []) {
@@ -161,7 +167,7 @@ export class CopyRecorder {
 
   /** Call it before the task's container starts. Resolves when the disk has taken or refused the records. */
   async record(task: Task): Promise<void> {
-    await this.#recordWriter(task, recordedVolumesOf(task, this.#node));
+    await this.#recordWriter(task, recordedMountsOf(task, this.#node));
     for (const volume of this.#volumesOf(task, { isWritten: true }))
       if (this.#sightings.fromImages.delete(volume)) this.#file.markDirty();
     for (const volume of task.sentVolumes ?? [])
@@ -170,45 +176,57 @@ export class CopyRecorder {
   }
 
   /** Lists the Engine's volumes with their facts, and compares each record with its copy. */
-  async localVolumes(): Promise<VolumeNames> {
-    const { engine } = this.#components;
-    await this.#recordInherited();
-    const { paths: ofVolumes = [], ...names } = await engine.localVolumes();
+  async localVolumes(): Promise<VolumeListing> {
+    const awaited = this.#awaited;
+    await this.#recordInherited().catch(unlessLate);
+    const { paths: ofVolumes = [], ...listed } = await this.#components.engine.localVolumes();
     const recorded = new Set(this.#records.map(({ volume }) => volume));
+    const tasks = Array.from(this.#components.facts.now.tasks.values())
+      .filter(({ status }) => !isTerminal(status.state))
+      .map(({ task }) => task);
+    const needed = new Set([...recorded, ...awaited, ...tasks.flatMap(mountedVolumesOf)]);
     const paths = new Map<string, VolumePath>(ofVolumes);
-    for (const path of [...recorded].filter(isBoundPath)) paths.set(path, { path, isBound: true });
+    for (const path of [...needed].filter(isBoundPath)) paths.set(path, { path, isBound: true });
+    const pathOf = (name: string) => paths.get(name)?.path ?? [];
     // The watch begins before the records' own looks, so it misses no change after those.
-    const found = await this.#directories.watch(Array.from(paths.values(), ({ path }) => path));
-    for (const name of recorded) await this.#check(name);
+    const found = await this.#directories.watch(
+      Array.from(paths.values(), ({ path }) => path),
+      {
+        awaited: awaited.flatMap(pathOf),
+        written: [...recorded].filter((name) => this.#hasWriter(name)).flatMap(pathOf),
+      },
+    );
+    for (const name of recorded) await this.#check(name).catch(unlessLate);
     for (const name of this.#sightings.fromImages.keys())
       if (!paths.has(name)) this.#sightings.fromImages.delete(name);
-    const where = (is: (directory: Directory | undefined) => boolean) =>
-      [...paths]
-        .filter(([name, files]) => is(this.#sightings.judged(name, files, found.get(files.path))))
-        .map(([name]) => name)
-        .sort();
-    return {
-      ...names,
-      ...present({
-        emptyVolumes: where(isEmpty),
-        filledVolumes: where((directory) => directory?.hasFiles === true),
-        sharedVolumes: where((directory) => directory?.storage === "shared"),
-      }),
-    };
+    const directories = new Map(
+      Array.from(paths, ([name, files]) => [
+        name,
+        this.#sightings.judged(name, files, found.get(files.path)),
+      ]),
+    );
+    return { names: volumeNamesOf(listed, directories, awaited), needed };
   }
 
-  /** Version 0.7.0 has not recorded bind mounts, and earlier ones nothing. Their running tasks are recorded once. */
+  /** A task that an earlier version has started may lack its record, or the record its path in the task. */
   async #recordInherited(): Promise<void> {
     for (const task of this.#unrecorded) {
-      const isRecorded = (name: string) => this.#records.some(({ volume }) => volume === name);
-      const names = recordedVolumesOf(task, this.#node).filter((name) => !isRecorded(name));
-      await this.#recordWriter(task, names, { isRunning: true });
+      const isRecorded = ({ name }: RecordedMount) =>
+        this.#records.some((it) => it.volume === name);
+      const mounts = recordedMountsOf(task, this.#node);
+      const records = this.#records.map((record) => withTarget(record, task, mounts));
+      if (!sameValue(records, this.#records)) this.#set(records);
+      await this.#recordWriter(
+        task,
+        mounts.filter((mount) => !isRecorded(mount)),
+        { isRunning: true },
+      );
     }
     this.#unrecorded = [];
   }
 
-  async #recordWriter(task: Task, names: readonly string[], { isRunning = false } = {}) {
-    for (const volume of names) {
+  async #recordWriter(task: Task, mounts: readonly RecordedMount[], { isRunning = false } = {}) {
+    for (const { name: volume, target } of mounts) {
       const { identity, disk, directory } = await this.#check(volume);
       const isKept = directory?.storage === "disk" || directory?.storage === "shared";
       if (identity === undefined || (isBoundPath(volume) && !isKept)) continue;
@@ -220,6 +238,7 @@ export class CopyRecorder {
         identity,
         disk,
         generation,
+        target,
         directory: before,
         foundAtMs: this.#nowMs,
       };
@@ -336,4 +355,16 @@ export class CopyRecorder {
 function withoutFiles(directory: Directory): Directory {
   const { hasFiles: _hasFiles, ...rest } = directory;
   return rest;
+}
+
+function withTarget(record: CopyRecord, task: Task, mounts: readonly RecordedMount[]): CopyRecord {
+  const target = mounts.find(({ name }) => name === record.volume)?.target;
+  const writers = record.writers.map((writer) =>
+    writer.taskID === task.id ? { ...writer, ...defined({ target }) } : writer,
+  );
+  return { ...record, writers };
+}
+
+function unlessLate(error: unknown): void {
+  if (!(error instanceof LateLookError)) throw error;
 }

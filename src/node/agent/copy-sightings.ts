@@ -1,4 +1,5 @@
 /** Finds the directory of a volume or a bound path, and tells its own files from those of an image. */
+import { UnavailableError } from "../../base/errors.ts";
 import type { Directory } from "../../shared/cluster/objects.ts";
 import { isBoundPath, type Sighting } from "../../shared/cluster/volumes/copy-records.ts";
 import type { Engine, VolumePath } from "../engine/engine.ts";
@@ -6,6 +7,9 @@ import type { Engine, VolumePath } from "../engine/engine.ts";
 type Volumes = Pick<Engine, "inspectVolume" | "lookInto" | "volumeDisk">;
 
 const NO_DIRECTORY: Directory = { storage: "absent", identity: "", mountPoint: "" };
+
+/** A look that has not finished proves nothing. The error is temporary, so a task waits and uses no restart attempt. */
+export class LateLookError extends UnavailableError {}
 
 export class CopySightings {
   /** The volumes that have only the files of an image, each with the state of its directory at that time. */
@@ -55,13 +59,15 @@ export class CopySightings {
   async #noteFiles(names: readonly string[]): Promise<void> {
     for (const name of names) {
       const { files } = (await this.#engine.inspectVolume(name)) ?? {};
-      const found = files && (await this.#look(files.path));
+      const found = files && (await this.#engine.lookInto([files.path]))[0];
       if (found?.hasFiles === true) this.fromImages.set(name, stateOf(found));
     }
   }
 
   async #look(path: string): Promise<Directory | undefined> {
-    return (await this.#engine.lookInto([path]))[0];
+    const [found] = await this.#engine.lookInto([path]);
+    if (found?.storage === "late") throw new LateLookError(`the disk with ${path} does not answer`);
+    return found?.storage === "file" ? undefined : found;
   }
 }
 

@@ -3,8 +3,8 @@ import type { Clock, Timer } from "../../base/clock.ts";
 import type { Directory } from "../../shared/cluster/objects.ts";
 import type { Engine } from "../engine/engine.ts";
 
-/** A task may wait for the files of an empty directory, so those are read often. */
-const EMPTY_POLL_MS = 1_000;
+/** A directory for which a task waits is read so often, until it has files. */
+const AWAITED_POLL_MS = 1_000;
 /** The other ones only inform, because the node looks again before each start. */
 const POLL_MS = 30_000;
 
@@ -18,6 +18,8 @@ export class DirectoryWatch {
   readonly #onChange: () => void;
   /** By path. */
   #known: ReadonlyMap<string, Directory | undefined> = new Map();
+  #awaited: readonly string[] = [];
+  #filling: readonly string[] = [];
   #allReadAt = 0;
   #timer: Timer | undefined;
   #isStopped = false;
@@ -27,14 +29,25 @@ export class DirectoryWatch {
     this.#onChange = onChange;
   }
 
-  /** Replaces the watched paths, and reads all of them. */
-  async watch(paths: readonly string[]): Promise<ReadonlyMap<string, Directory | undefined>> {
+  /**
+   * Replaces the watched paths, and reads all of them. Tasks wait for the `awaited` ones. A task that has just started is
+   * about to fill the `written` ones, so those count as awaited until all are read again.
+   */
+  async watch(
+    paths: readonly string[],
+    { awaited, written }: Record<"awaited" | "written", readonly string[]>,
+  ): Promise<ReadonlyMap<string, Directory | undefined>> {
     const { engine, clock } = this.#components;
     const found = await engine.lookInto(paths);
-    this.#known = new Map(paths.map((path, at) => [path, found[at]]));
+    const known = new Map(paths.map((path, at) => [path, found[at]]));
+    this.#known = known;
+    this.#awaited = awaited.filter(
+      (path) => isEmpty(known.get(path)) || known.get(path)?.storage === "late",
+    );
+    this.#filling = written.filter((path) => isEmpty(known.get(path)));
     this.#allReadAt = clock.monotonic();
     this.#arm();
-    return this.#known;
+    return known;
   }
 
   stop(): void {
@@ -42,21 +55,26 @@ export class DirectoryWatch {
     this.#timer?.cancel();
   }
 
+  get #urgent(): readonly string[] {
+    return [...this.#awaited, ...this.#filling];
+  }
+
   #arm(): void {
     this.#timer?.cancel();
     if (this.#isStopped || this.#known.size === 0) return;
-    const delayMs = [...this.#known.values()].some(isEmpty) ? EMPTY_POLL_MS : POLL_MS;
+    const delayMs = this.#urgent.length > 0 ? AWAITED_POLL_MS : POLL_MS;
     this.#timer = this.#components.clock.timer("directories", delayMs, () => void this.#poll());
   }
 
   async #poll(): Promise<void> {
     const { engine, clock } = this.#components;
-    const isAllDue = clock.monotonic() - this.#allReadAt >= POLL_MS;
-    if (isAllDue) this.#allReadAt = clock.monotonic();
-    const due = [...this.#known].filter(([, known]) => isAllDue || isEmpty(known));
-    const found = await engine.lookInto(due.map(([path]) => path));
+    const isAllDue = this.#urgent.length === 0 || clock.monotonic() - this.#allReadAt >= POLL_MS;
+    if (isAllDue) [this.#allReadAt, this.#filling] = [clock.monotonic(), []];
+    const [known, due] = [this.#known, isAllDue ? [...this.#known.keys()] : this.#urgent];
+    const found = await engine.lookInto(due);
     this.#arm();
-    if (due.some(([, known], at) => summaryOf(known) !== summaryOf(found[at]))) this.#onChange();
+    if (due.some((path, at) => summaryOf(known.get(path)) !== summaryOf(found[at])))
+      this.#onChange();
   }
 }
 
@@ -66,5 +84,5 @@ export function isEmpty(directory: Directory | undefined): boolean {
 
 function summaryOf(directory: Directory | undefined): string {
   const { storage, hasFiles, identity } = directory ?? {};
-  return storage === "shared" ? storage : `${identity} ${hasFiles}`;
+  return storage === "shared" ? storage : `${storage} ${identity} ${hasFiles}`;
 }

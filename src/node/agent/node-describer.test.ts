@@ -38,7 +38,7 @@ it("the node is described again when an address was added, and only then", async
   const engine = new FakeEngine();
   let interfaces = HOST;
   const describer = new NodeDescriber({
-    copies: { localVolumes: async () => ({}) },
+    copies: { localVolumes: async () => ({ names: {}, needed: new Set() }) },
     hostname: "n1",
     engine,
     clock,
@@ -71,7 +71,7 @@ it("addresses that cannot be read now are read later", async ({ mock }) => {
   const facts = factsWithKeys();
   facts.watch(["description"], onChange);
   const describer = new NodeDescriber({
-    copies: { localVolumes: async () => ({}) },
+    copies: { localVolumes: async () => ({ names: {}, needed: new Set() }) },
     hostname: "n1",
     engine: new FakeEngine(),
     clock,
@@ -98,7 +98,7 @@ it("the host's interfaces are read after an event about a link, and once a minut
   const interfaces = mock.fn(() => HOST);
   const datapath = { linkEvents: 0 };
   const describer = new NodeDescriber({
-    copies: { localVolumes: async () => ({}) },
+    copies: { localVolumes: async () => ({ names: {}, needed: new Set() }) },
     hostname: "n1",
     engine: new FakeEngine(),
     clock,
@@ -131,7 +131,7 @@ it("an Engine that lists its containers and does not describe itself yet is aske
   const facts = factsWithKeys();
   facts.watch(["description"], onChange);
   const describer = new NodeDescriber({
-    copies: { localVolumes: async () => ({}) },
+    copies: { localVolumes: async () => ({ names: {}, needed: new Set() }) },
     hostname: "n1",
     engine,
     clock,

@@ -254,7 +254,7 @@ export interface Engine {
   hasOtherPlugins(): Promise<boolean>;
   /** The sorted names of the volumes that only this host has, without anonymous ones. */
   localVolumes(): Promise<VolumeList>;
-  /** The directory at each path, or undefined if it cannot be read in time. It never rejects, and needs no Engine. */
+  /** The directory at each path, or undefined if it cannot be read. It never rejects, and needs no Engine. */
   lookInto(paths: readonly string[]): Promise<readonly (Directory | undefined)[]>;
   /** The identity of the directory with all volumes. It differs while their disk is not mounted. */
   volumeDisk(): Promise<string>;

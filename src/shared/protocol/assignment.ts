@@ -195,6 +195,8 @@ export interface SessionHandler {
   onCertificates?(certificates: NodeCertificates): void;
   /** The paths of the devices that services name, after each change. Not called in clusters without any. */
   onWantedDevices?(paths: readonly string[]): void;
+  /** The volumes and bound paths for which tasks wait, after each change. */
+  onAwaitedDirectories?(names: readonly string[]): void;
   /** Log lines for one request. Ends after the last line, or with the signal. */
   onLogs(subscription: LogSubscription, signal: AbortSignal): AsyncIterable<TaskLogMessage>;
   /** The mesh in this node's kernel, read back. */

@@ -152,7 +152,7 @@ export class Disasters {
       else if (step.startsWith("weft volume forget ")) forgetNamedCopy(tx, volume, node);
       else if (step.startsWith("weft volume return "))
         returnToNamedCopy(tx, volume, node, words.includes("--force"));
-      else if (step.startsWith("docker node rm ")) removeNode(tx, node, false);
+      else if (step.startsWith("docker node rm ")) removeNode(tx, node, step.includes(" --force "));
       else if (step.startsWith("docker node update --availability active "))
         hosts.change(tx, findNode(tx, node).id, { availability: "active" });
       else assert.fail(`the explorer cannot run '${step}'`);

@@ -32,7 +32,10 @@ export class Machine {
     return new Set(this.rowsIn(volume));
   }
 
+  /** Makes a directory for a path. */
   createVolume(volume: string): Promise<void> {
+    if (volume.startsWith("/"))
+      return this.#type(`mkdir ${volume}`, () => this.#engine.directories.make(volume));
     return this.#type(`docker volume create ${volume}`, () => this.#engine.createVolume(volume));
   }
 

@@ -4,7 +4,7 @@ import type { MovableAnswer } from "../../../src/daemon/api/weft/volumes/move-an
 import { Violation } from "../cluster/checks/check.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { Program } from "../cluster/edges/programs.ts";
-import { BOOT_MS, join, removeNode, setAvailability } from "../cluster/operations/nodes.ts";
+import { BOOT_MS, join, setAvailability } from "../cluster/operations/nodes.ts";
 import { update } from "../cluster/operations/operation.ts";
 import { create, scale, setImage } from "../cluster/operations/services.ts";
 import type { ServiceSpec } from "../cluster/operations/specs.ts";
@@ -23,7 +23,7 @@ export class Operator {
   readonly #cluster: Cluster;
   readonly #random: Stage["random"];
   readonly #hosts: Machine[];
-  /** The acknowledged rows that the operator has not given up, by replica and volume, as "db.1 pgdata". */
+  /** The acknowledged rows that the operator has not given up, by replica and path in the task, as "db.1 /data". */
   readonly #owed = new Map<string, Set<symbol>>();
   /** The rows on the file server. Each volume with driver options lies there. */
   readonly #shared = new Set<symbol>();
@@ -123,19 +123,22 @@ export class Operator {
   }
 
   /** `docker swarm leave` and `docker node rm`. The host is then switched off. */
-  async removeHost(name: string): Promise<void> {
+  async removeHost(name: string, { isForced = false } = {}): Promise<void> {
     const { node } = this.host(name);
     const { nodeID } = node;
     await this.#cluster.ask(node, "POST", "/swarm/leave");
     await this.wait();
-    await removeNode(this.#cluster, this.#random, nodeID);
+    await this.ask("DELETE", `/nodes/${nodeID}?force=${isForced}`);
     node.powerOff();
     await this.wait();
   }
 
   /** `weft volume move --from`. Rejects if the command exits with 1. */
   async moveVolumesFrom(name: string): Promise<void> {
-    const { Groups } = await this.ask<MovableAnswer>("GET", `/weft/volumes/movable?node=${name}`);
+    const { Groups, Problems = [] } = await this.ask<MovableAnswer>(
+      "GET",
+      `/weft/volumes/movable?node=${name}`,
+    );
     for (const [volume = ""] of Groups) {
       await move(this.#cluster, this.host("n1").node, {
         volume,
@@ -143,6 +146,7 @@ export class Operator {
         beginCopy: (from, to) => () => this.host(to).fill(volume, this.host(from).tar(volume)),
       });
     }
+    if (Problems.length > 0) throw new Error(Problems.join("\n"));
   }
 
   /** Each host mounts the file server at this path. */
@@ -153,7 +157,8 @@ export class Operator {
   /** The rows of a database with one replica. */
   dump(name: string): Rows {
     return new Set(
-      this.#owed.get(`${name}.1 ${this.#volumeOf(name)}`) ?? assert.fail(`${name} has no rows`),
+      this.#owed.get(`${name}.1 ${this.#declared(name).writes[0]}`) ??
+        assert.fail(`${name} has no rows`),
     );
   }
 
@@ -167,7 +172,7 @@ export class Operator {
   }
 
   expectOnly(name: string, dump: Rows): void {
-    this.#owed.set(`${name}.1 ${this.#volumeOf(name)}`, new Set(dump));
+    this.#owed.set(`${name}.1 ${this.#declared(name).writes[0]}`, new Set(dump));
   }
 
   /** Takes a service, or a replica as "db.1" or "agent.n2". */
@@ -195,8 +200,10 @@ export class Operator {
     const volume = config.mounts.find(({ target }) => target === path)?.source;
     // The old task of an update may lack a new volume.
     if (volume === undefined) return;
-    const isGlobal = this.#declared(service).replicas === "global";
-    const key = `${service}.${isGlobal ? host.name : config.name.split(".")[1]} ${volume}`;
+    // A global service with a constraint has one task, as a database on a labelled node.
+    const { replicas, on } = this.#declared(service);
+    const isGlobal = replicas === "global" && on === undefined;
+    const key = `${service}.${isGlobal ? host.name : replicas === "global" ? 1 : config.name.split(".")[1]} ${path}`;
     const [owed = new Set<symbol>(), copy] = [this.#owed.get(key), this.#copyOf(program, volume)];
     if (!owed.isSubsetOf(copy)) throw new Violation(`${key} lacks rows on ${host.name}`);
     const row = Symbol("row");

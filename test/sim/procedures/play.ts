@@ -27,10 +27,10 @@ export function play({ type, needs }: Procedure, policy: VolumePolicy): Promise<
 }
 
 async function assertWorks(operator: Operator): Promise<void> {
-  for (const { name, replicas = 1 } of operator.services.values()) {
+  for (const { name, replicas = 1, on } of operator.services.values()) {
     const { status, text } = await why(operator, name);
-    const wanted =
-      replicas === "global" ? (await operator.ask<[]>("GET", "/nodes")).length : replicas;
+    const allowed = on === undefined ? (await operator.ask<[]>("GET", "/nodes")).length : 1;
+    const wanted = replicas === "global" ? allowed : replicas;
     assert.equal(operator.programsOf(name).length, wanted, `${name} waits: ${text}`);
     assert.equal(status, EXIT.well, `'weft why ${name}' fails: ${text}`);
   }
@@ -53,8 +53,9 @@ async function adviceAfter(
 async function typeFirstCommand(operator: Operator, needs: Needed, advice: string): Promise<void> {
   const [, command = ""] = /'((?:weft|docker) [^']+)'/.exec(advice) ?? [];
   assert.equal(command, needs.command, advice);
-  if (needs.givesUp !== undefined) operator.giveUp(needs.givesUp);
+  await needs.first?.(operator);
   assert.match(await run(operator, command), needs.confirmation);
+  if (needs.givesUp !== undefined) operator.giveUp(needs.givesUp);
   await operator.wait();
   await needs.rest?.(operator);
 }

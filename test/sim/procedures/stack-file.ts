@@ -6,7 +6,7 @@ import type { ServiceSpec } from "../cluster/operations/specs.ts";
 export interface Declared {
   readonly name: string;
   readonly image: string;
-  /** As "pgdata:/data:ro". */
+  /** As "pgdata:/data:ro", or with a path of the host. */
   readonly volumes: readonly string[];
   /** The `driver_opts` of its volumes. */
   readonly options?: Readonly<Record<string, string>>;
@@ -24,6 +24,7 @@ export function specOf(declared: Declared, configID: string | undefined): Servic
   const Labels = { "com.docker.stack.namespace": "shop" };
   const Mounts = volumes.map((volume) => {
     const [Source, Target, mode] = volume.split(":");
+    if (Source?.startsWith("/")) return { Type: "bind", Source, Target, ReadOnly: mode === "ro" };
     const DriverConfig = options && { Options: options };
     const VolumeOptions = { Labels, ...defined({ DriverConfig }) };
     return { Type: "volume", Source, Target, ReadOnly: mode === "ro", VolumeOptions };

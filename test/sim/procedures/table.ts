@@ -1,4 +1,5 @@
 /** Everyday procedures with volumes, typed as for Docker Swarm. */
+import assert from "node:assert/strict";
 import type { Operator } from "./operator.ts";
 import type { Declared } from "./stack-file.ts";
 
@@ -16,10 +17,13 @@ export interface Needed {
   readonly confirmation: RegExp;
   /** The command gives up the rows of these replicas. */
   readonly givesUp?: string;
+  /** The steps that the advice names before the command. */
+  readonly first?: Procedure["type"];
   /** The rest of the procedure. */
   readonly rest?: Procedure["type"];
 }
 
+const HOSTS = ["n1", "n2", "n3"];
 const DB: Declared = {
   name: "db",
   image: "database:latest",
@@ -32,6 +36,7 @@ const APP: Declared = {
   volumes: ["uploads:/uploads"],
   writes: ["/uploads"],
 };
+const BOUND: Declared = { ...DB, volumes: ["/srv/pg:/data"] };
 const BACKUP: Declared = { ...DB, name: "backup", image: "idle:latest", writes: [] };
 
 /** The service starts on n2 without a constraint, and the procedure follows. */
@@ -43,6 +48,22 @@ function after(service: Declared, type: Procedure["type"], needs?: Needed): Proc
       await type(operator);
     },
   };
+}
+
+/** The database starts in a bind mount on n2. Each host has that directory. */
+function bound(type: Procedure["type"], needs: Needed): Procedure {
+  return {
+    needs,
+    async type(operator) {
+      for (const name of HOSTS) await operator.host(name).createVolume("/srv/pg");
+      await after(BOUND, type).type(operator);
+    },
+  };
+}
+
+function forgetting(volume: string): Needed {
+  const [command, confirmation] = [`weft volume forget ${volume} n2`, /^Gave up volume/];
+  return { service: "db", command, confirmation, givesUp: "db" };
 }
 
 export const PROCEDURES: Readonly<Record<string, Procedure>> = {
@@ -71,12 +92,109 @@ export const PROCEDURES: Readonly<Record<string, Procedure>> = {
     await it.host("n2").untar("pgdata", tar);
     await it.deploy(DB);
   }),
-  "a major upgrade into a new volume, and delete the old one": after(DB, async (it) => {
-    const dump = it.dump("db");
-    await it.deploy({ ...DB, volumes: ["pgdata18:/data"] });
-    it.restore("db", dump);
-    await it.host("n2").removeVolume("pgdata");
+  "a major upgrade into a new volume, and delete the old one": after(
+    DB,
+    async (it) => {
+      const old = it.programsOf("db");
+      await it.deploy({ ...DB, volumes: ["pgdata18:/data"] });
+      assert.deepEqual(it.programsOf("db"), old, "the old version keeps serving");
+    },
+    {
+      ...forgetting("pgdata"),
+      async rest(it) {
+        const [home] = it.programsOf("db");
+        if (home?.host.name === "n2") await it.host("n2").removeVolume("pgdata");
+        await it.restart("db");
+      },
+    },
+  ),
+  "rename a volume, and copy its files": after(DB, async (it) => {
+    await it.scale("db", 0);
+    await it.host("n2").untar("rows", it.host("n2").tar("pgdata"));
+    await it.deploy({ ...DB, volumes: ["rows:/data"] });
     await it.restart("db");
+  }),
+  "rename a global service's volume": {
+    async type(it) {
+      await it.deploy({ ...DB, replicas: "global", on: "n2" });
+      await it.deploy({ ...DB, replicas: "global", on: "n2", volumes: ["rows:/data"] });
+    },
+    needs: forgetting("pgdata"),
+  },
+  "move the label of a global database": {
+    async type(it) {
+      await it.deploy({ ...DB, replicas: "global", on: "n2" });
+      await it.deploy({ ...DB, replicas: "global", on: "n3" });
+    },
+    needs: forgetting("pgdata"),
+  },
+  "change a volume to a bind mount, with mkdir everywhere": after(DB, async (it) => {
+    await it.scale("db", 0);
+    for (const name of HOSTS) await it.host(name).createVolume("/srv/pg");
+    await it.host("n3").untar("/srv/pg", it.host("n2").tar("pgdata"));
+    await it.deploy(BOUND);
+    await it.restart("db");
+  }),
+  "a first task finds the files in its bind mount": {
+    async type(it) {
+      for (const name of HOSTS) await it.host(name).createVolume("/srv/pg");
+      await it.host("n3").untar("/srv/pg", new Set([Symbol("row")]));
+      await it.deploy(BOUND);
+      assert.equal(it.programsOf("db")[0]?.host.name, "n3");
+    },
+  },
+  "two services write one directory that each host has": {
+    async type(it) {
+      for (const name of HOSTS) await it.host(name).createVolume("/srv/uploads");
+      const [web, worker] = ["web", "worker"].map((name) => ({
+        ...APP,
+        name,
+        config: name,
+        volumes: ["/srv/uploads:/uploads"],
+      }));
+      await it.deploy(web ?? APP, worker ?? APP);
+      assert.equal(it.programsOf("web")[0]?.host, it.programsOf("worker")[0]?.host);
+    },
+  },
+  "drain, while the other hosts have files in the bind mount": bound(
+    async (it) => {
+      for (const name of ["n1", "n3"])
+        await it.host(name).untar("/srv/pg", new Set([Symbol("old")]));
+      await it.setAvailability("n2", "drain");
+    },
+    { service: "db", command: "docker node update --availability active n2", confirmation: /^n2$/ },
+  ),
+  "drain, with a single file, a socket, a system's path and a read-only directory": {
+    async type(it) {
+      const files = ["/etc/app.conf", "/run/agent"];
+      const directories = ["/var/lib/docker/volumes", "/srv/static"];
+      for (const { directories: disk } of HOSTS.map((name) => it.host(name).node.engine)) {
+        for (const path of files) disk.makeFile(path);
+        for (const path of directories) disk.make(path, true);
+      }
+      const volumes = [...files, ...directories].map((path) => `${path}:${path}`);
+      await it.deployOn("n2", {
+        ...APP,
+        volumes: volumes.with(-1, "/srv/static:/www:ro"),
+        writes: [],
+      });
+      await it.setAvailability("n2", "drain");
+      await it.removeHost("n2");
+    },
+  },
+  '"Remove a host", with a database in a bind mount': bound((it) => it.moveVolumesFrom("n2"), {
+    command: "weft volume forget /srv/pg n2",
+    confirmation: /^Gave up directory \/srv\/pg on n2/,
+    async first(it) {
+      await it.scale("db", 0);
+      await it.host("n3").untar("/srv/pg", it.host("n2").tar("/srv/pg"));
+    },
+    async rest(it) {
+      await it.moveVolumesFrom("n2");
+      await it.setAvailability("n2", "drain");
+      await it.scale("db", 1);
+      await it.removeHost("n2");
+    },
   }),
   "docker run -v on the wrong host": after(DB, async (it) => {
     await it.host("n3").createVolume("pgdata");
@@ -184,7 +302,7 @@ export const PROCEDURES: Readonly<Record<string, Procedure>> = {
     await next.untar("pgdata", it.host("n2").tar("pgdata"));
     await it.setAvailability("n2", "drain");
     await it.scale("db", 1);
-    await it.removeHost("n2");
+    await it.removeHost("n2", { isForced: true });
   }),
   "scale to 0, volume rm, untar, scale to 1": after(DB, async (it) => {
     await it.scale("db", 0);

@@ -84,7 +84,9 @@ export async function deploy(site: Site): Promise<void> {
   const Labels = { "com.docker.stack.namespace": site.file.stack };
   const Options = { type: "none", o: "bind", device: DEVICE };
   const VolumeOptions = site.manager.isBound ? { Labels, DriverConfig: { Options } } : { Labels };
-  const Mounts = [{ Type: "volume", Source: VOLUME, Target: "/data", VolumeOptions }];
+  const { storage, source: Source } = site.manager;
+  const kind = storage === "path" ? { Type: "bind" } : { Type: "volume", VolumeOptions };
+  const Mounts = [{ ...kind, Source, Target: "/data" }];
   const spec: ServiceSpec = {
     Name: site.serviceName,
     Labels,
@@ -122,7 +124,7 @@ function choosing(verb: string, giveUp: (site: Site, host: SiteHost) => void): A
     topic: "choice",
     isOnHost: true,
     async run(site, host) {
-      await site.ask("POST", `/weft/volumes/${verb}?volume=${VOLUME}&node=${host.name}`);
+      await site.ask("POST", `/weft/volumes/${verb}?volume=${host.source}&node=${host.name}`);
       giveUp(site, host);
     },
   };

@@ -47,8 +47,10 @@ export const FILE_WORK: Actions = {
   ),
 };
 
-function hasUnusedCopy(_: Site, { node: { host, engine } }: SiteHost): boolean {
-  return host.isUp && engine.hasVolume(VOLUME) && engine.programs.size === 0;
+function hasUnusedCopy(_: Site, { node: { host, engine }, source }: SiteHost): boolean {
+  return (
+    host.isUp && (engine.hasVolume(source) || engine.hasFiles(source)) && engine.programs.size === 0
+  );
 }
 
 /** Whether the only database serves on the host, and has all its writes. */
@@ -69,7 +71,7 @@ function hasLostArchivedCopy(site: Site, host: SiteHost): boolean {
 /** The host whose files may be copied to this one. */
 function sourceFor(site: Site, host: SiteHost): SiteHost | undefined {
   const isFree = host.rows.size === 0 && host.unmounted === undefined && site.takesTasks(host);
-  if (!isFree || host.isBound || site.setting.mode === "global") return undefined;
+  if (!isFree || host.storage === "device" || site.setting.mode === "global") return undefined;
   return site.hosts.find((each) => isWholeHome(site, each));
 }
 
@@ -131,12 +133,13 @@ async function prune(site: Site, host: SiteHost): Promise<void> {
   });
 }
 
-/** Resolves with false if a container uses the volume. The files of a bound directory stay. */
+/** Resolves with false if a container uses the volume. The files of a volume's device stay, and a bind mount is emptied. */
 async function removeVolume(host: SiteHost): Promise<boolean> {
   const { engine } = host.node;
   for (const id of Array.from(engine.containers.keys()))
     if (engine.programs.size === 0) await engine.remove(id);
   if (engine.containers.size > 0) return false;
+  if (host.storage === "path") host.fill(new Set());
   if (!host.isBound) host.rows.clear();
   engine.removeVolume(VOLUME);
   return true;

@@ -6,7 +6,7 @@ import { Violation } from "../cluster/checks/check.ts";
 import { restoreFiles, takeSnapshot } from "../cluster/managers/snapshots.ts";
 import { DATA_DIR } from "../cluster/node.ts";
 import { join, LISTEN_ADDR, removeNode } from "../cluster/operations/nodes.ts";
-import { type Actions, onHost } from "./action.ts";
+import { type Action, type Actions, onHost } from "./action.ts";
 import { choosePolicy, deploy } from "./commands.ts";
 import type { Site } from "./site.ts";
 import type { SiteHost } from "./site-host.ts";
@@ -29,15 +29,9 @@ export const HOST_WORK: Actions = {
   },
   reboot: onHost("outage", 1, isRunning, (site, host) => whileOff(site, host, () => {})),
   /** The first step of an operator whose volume binds the data disk. */
-  bind: {
-    weight: 0,
-    async run({ hosts }) {
-      for (const host of hosts) {
-        host.isBound = true;
-        host.emptyDisk.putBack();
-      }
-    },
-  },
+  bind: choosing("device"),
+  /** The same for a service that binds it. */
+  "bind-mount": choosing("path"),
   "new-disk": onHost("disk", 1, isMounted, (site, host) =>
     whileOff(site, host, () => host.moveToNewDisk()),
   ),
@@ -90,6 +84,18 @@ export const HOST_WORK: Actions = {
   ),
   rebuild: { weight: 1, topic: "rejoin", isPossible: allRun, run: rebuild },
 };
+
+function choosing(storage: SiteHost["storage"]): Action {
+  return {
+    weight: 0,
+    async run({ hosts }) {
+      for (const host of hosts) {
+        host.storage = storage;
+        host.emptyDisk.putBack();
+      }
+    },
+  };
+}
 
 function isRunning(_: Site, host: SiteHost): boolean {
   return host.isRunning;

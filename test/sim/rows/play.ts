@@ -112,7 +112,7 @@ function* drawSteps(site: Site, random: Random): Iterable<string> {
   // The first saved states may be older than the service. The drain keeps it off the manager.
   const saves = topics.flatMap((topic) => (topic && SAVES[topic]) ?? []);
   const deploy = chance(random, 0.7) ? ["drain:n1", "deploy", "activate:n1"] : ["deploy"];
-  if (chance(random, 0.25)) yield "bind";
+  if (chance(random, 0.55)) yield chance(random, 0.65) ? "bind-mount" : "bind";
   yield* chance(random, 0.5) ? [...saves, ...deploy] : [...deploy, ...saves];
   for (let left = DRAWN_STEPS; left > 0; left--) {
     const possible = all.filter((it) => topics.includes(it.topic) && hostsFor(it).length > 0);

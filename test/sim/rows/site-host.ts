@@ -4,8 +4,8 @@ import type { Program } from "../cluster/edges/programs.ts";
 import type { SimNode } from "../cluster/node.ts";
 
 export const VOLUME = "pgdata";
-/** The mount point of the data disk, if the volume binds it. Otherwise that disk has the Engine's data root. */
-export const DEVICE = "/mnt/data";
+/** The mount point of the data disk, if the volume or the service binds it. Otherwise that disk has the Engine's data root. */
+export const DEVICE = `/mnt/${VOLUME}`;
 
 export interface Row {
   /** The row belongs to a second replica. A user who shrinks the service gives it up. */
@@ -31,7 +31,8 @@ export class SiteHost {
   archive: ReadonlySet<Row> | undefined;
   /** The host has lost its record of the rows on its disk, and no database has started there since. */
   lacksRecord = false;
-  isBound = false;
+  /** The service has the named volume, the same with the data disk as its device, or a bind mount of that disk. */
+  storage: "volume" | "device" | "path" = "volume";
   /** The content of the mount point itself, which the disk hides. */
   #below: DataDisk | undefined;
   readonly emptyDisk: DataDisk = {
@@ -50,6 +51,15 @@ export class SiteHost {
     this.name = node.name;
   }
 
+  get isBound(): boolean {
+    return this.storage !== "volume";
+  }
+
+  /** The mount's source. */
+  get source(): string {
+    return this.storage === "path" ? DEVICE : VOLUME;
+  }
+
   /** The database's programs. The other ones belong to `weft volume move`. */
   get databases(): readonly Program[] {
     return [...this.node.engine.programs.values()].filter(({ service }) => isDatabase(service));
@@ -64,14 +74,15 @@ export class SiteHost {
   }
 
   createVolume(): void {
-    this.node.engine.createVolume(VOLUME, this.isBound ? DEVICE : undefined);
+    if (this.storage !== "path")
+      this.node.engine.createVolume(VOLUME, this.isBound ? DEVICE : undefined);
   }
 
   /** Replaces the volume's files, as `tar` and `rsync` do. */
   fill(rows: ReadonlySet<Row>): void {
     this.createVolume();
     this.rows = new Set(rows);
-    this.node.engine.setFiles(VOLUME, rows.size > 0);
+    this.node.engine.setFiles(this.source, rows.size > 0);
   }
 
   saveDisk(): DataDisk {

@@ -18,8 +18,8 @@ for (const [name, procedure] of Object.entries(PROCEDURES)) {
   }
 }
 
-test("at least 22 of the 28 procedures work as typed", () => {
+test("at least 26 of the 37 procedures work as typed", () => {
   const all = Object.values(PROCEDURES);
-  assert.equal(all.length, 28);
-  assert.ok(all.filter(({ needs }) => needs === undefined).length >= 22);
+  assert.equal(all.length, 37);
+  assert.ok(all.filter(({ needs }) => needs === undefined).length >= 26);
 });

@@ -58,8 +58,14 @@ async function pass(seed: number, words?: readonly string[]): Promise<void> {
   assert.ok(played.counts.has("rows"), "the database has never run");
 }
 
-for (const [mistake, words] of Object.entries(MISTAKES))
+for (const [mistake, words] of Object.entries(MISTAKES)) {
+  const [policy = "", mode = "", ...steps] = words.split(" ");
   test(`${mistake} hides no row, and causes no false alarm`, () => pass(1, words.split(" ")));
+  // `weft volume move` copies no bind mount.
+  if (!steps.some((step) => step === "bind" || step.startsWith("move:")))
+    test(`the same with a bind mount: ${mistake}`, () =>
+      pass(1, [policy, mode, "bind-mount", ...steps]));
+}
 
 for (let seed = 1; seed <= SEEDS; seed++)
   test(`the operator of seed ${seed} loses no row unnoticed`, () => pass(seed));

@@ -1,6 +1,8 @@
 /** `weft volume move` */
+
 import { systemClock } from "../../../base/clock.ts";
 import { messageOf } from "../../../base/errors.ts";
+import { plainText } from "../../../base/text/plain-text.ts";
 import { IDENTITY_NAME, type MovableAnswer } from "../../../daemon/api/weft/volumes/move-answer.ts";
 import { EngineClient } from "../../../node/engine/docker/engine-client.ts";
 import { placeholderCertificate } from "../../../node/proxy/placeholder-certificate.ts";
@@ -22,11 +24,19 @@ interface MoveOptions {
 
 /** Resolves with the exit status. The failure of one volume does not keep the others from moving. */
 export async function runMove(operands: readonly string[], options: MoveOptions): Promise<number> {
-  const { from: From, image } = options;
   // The image of the move is built from the programs of this host.
   const host = await findManagerSocket(options.host);
-  const volumes = await volumesOf(operands, { ...options, host });
-  if (volumes.length === 0) return 0;
+  const { volumes, problems = [] } = await volumesOf(operands, { ...options, host });
+  const status = volumes.length === 0 ? 0 : await moveAll(volumes, operands, { ...options, host });
+  for (const problem of problems) print(`weft volume move: ${plainText(problem)}`, process.stderr);
+  return problems.length > 0 ? 1 : status;
+}
+
+async function moveAll(
+  volumes: readonly string[],
+  operands: readonly string[],
+  { host, from: From, image }: MoveOptions & { readonly host: string },
+): Promise<number> {
   const client = new EngineClient({ socketPath: socketPathOf(host) });
   using cleanup = new DisposableStack();
   cleanup.defer(() => client.close());
@@ -53,11 +63,11 @@ export async function runMove(operands: readonly string[], options: MoveOptions)
   return status;
 }
 
-/** One volume of each group that has to move. */
+/** One volume of each group that has to move, and the data that cannot. */
 async function volumesOf(
   operands: readonly string[],
   { host, from }: MoveOptions,
-): Promise<readonly string[]> {
+): Promise<{ volumes: readonly string[]; problems?: readonly string[] }> {
   if (operands.length > 2 || operands.includes("") || (operands.length < 2 && !from))
     throw new UsageError(
       "expected a volume and a node, as in 'move shop_data n3', or 'move --from n2'",
@@ -65,14 +75,18 @@ async function volumesOf(
   if (operands.length === 2) {
     // Fails on a worker before the image is built.
     await askDaemon(host, "/weft/volumes");
-    return operands.slice(0, 1);
+    return { volumes: operands.slice(0, 1) };
   }
   const path = `/weft/volumes/movable?node=${encodeURIComponent(from ?? "")}`;
-  const { Groups, Others } = (await askDaemon(host, path)) as MovableAnswer;
+  const {
+    Groups,
+    Others,
+    Problems: problems = [],
+  } = (await askDaemon(host, path)) as MovableAnswer;
   if (Others.length > 0)
     print(`These volumes stay on ${from}, because no task follows them: ${Others.join(", ")}`);
-  if (Groups.length === 0) print(`${from} has no volume to move.`);
-  return Groups.flatMap((group) => group.slice(0, 1)).sort();
+  if (Groups.length + problems.length === 0) print(`${from} has no volume to move.`);
+  return { volumes: Groups.flatMap((group) => group.slice(0, 1)).sort(), problems };
 }
 
 /** A second signal ends the process. */

@@ -44,6 +44,11 @@ describe("nodes", () => {
       [status, message],
       [400, "rpc error: code = FailedPrecondition desc = node n2 is not down and can't be removed"],
     );
+    await api.backend.store.update((tx) => {
+      const node = tx.get("node", "n2") ?? assert.fail();
+      tx.put("node", { ...node, status: { ...node.status, state: "unknown" } });
+    });
+    assert.deepEqual(await refusal("/nodes/n2", { method: "DELETE" }), [status, message]);
     assert.equal((await ask(api.host, "/nodes/n2?force=1", { method: "DELETE" })).status, 200);
     assert.equal(api.backend.store.view().get("node", "n2"), undefined);
   });

@@ -4,6 +4,7 @@ import { present } from "../../../base/data/defined.ts";
 import { SystemError } from "../../../base/errors.ts";
 import { command } from "../../../base/text/shell-command.ts";
 import { drainWarningOf } from "../../../manager/causes/nodes/drain-warnings.ts";
+import { removalRefusal } from "../../../manager/causes/nodes/node-removal.ts";
 import { nodeName } from "../../../manager/causes/words.ts";
 import { putClaims } from "../../../manager/local-volumes/volume-claim-writes.ts";
 import { placedClaims } from "../../../manager/local-volumes/volume-claims.ts";
@@ -98,9 +99,11 @@ export function removeNode(tx: Transaction, reference: string, force: boolean): 
       `node ${node.id} is a cluster manager and is a member of the raft cluster. It must be demoted to worker before removal`,
     );
   }
-  if (!force && node.status.state === "ready") {
+  if (!force && node.status.state !== "down") {
     throw rpcError("FailedPrecondition", `node ${node.id} is not down and can't be removed`);
   }
+  const refusal = force ? undefined : removalRefusal(tx, node);
+  if (refusal !== undefined) throw rpcError("FailedPrecondition", refusal);
   const claims = placedClaims(tx);
   tx.delete("node", node.id);
   putClaims(tx, claims);

@@ -16,7 +16,6 @@ import {
 } from "../../../shared/cluster/tasks/failover.ts";
 import { isInPhase, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { hasDirectories } from "../../../shared/cluster/volumes/local-volumes.ts";
-import { emptyBindOf } from "../../local-volumes/bind-homes.ts";
 import { mayBeReplaced } from "../../local-volumes/dismissals.ts";
 import { hasClaimOn } from "../../local-volumes/volume-claims.ts";
 import { staysWithVolumes, volumePolicyOf } from "../../local-volumes/volume-policy.ts";
@@ -70,7 +69,7 @@ export function absenceCauses({ snapshot, service, slots, running }: Subject): r
         ...(stays
           ? stayFix(snapshot, first, home)
           : {
-              fix: `${lossWarning(snapshot, first, home)}${nodeFix}${wayOut(snapshot, service, nodes)}${waitsForData ? cacheAdvice(service.spec.labels) : ""}`,
+              fix: `${lossWarning(snapshot, first, home)}${nodeFix}${wayOut(snapshot, service, nodes)}${waitsForData ? cacheAdvice(service.spec.labels, first.spec) : ""}`,
             }),
         ...concerning(tasks),
       });
@@ -81,8 +80,7 @@ export function absenceCauses({ snapshot, service, slots, running }: Subject): r
 /** Such a successor has a cause of its own, which names the absent node. */
 function awaitsData(snapshot: Snapshot, task: Task): boolean {
   const isRefused = task.nodeID === undefined && isWanted(task) && task.status.err !== undefined;
-  const isHeld = isWanted(task) && emptyBindOf(task) !== undefined;
-  return isHeld || (isRefused && awaitedCopiesOf(snapshot, task).length > 0);
+  return isRefused && awaitedCopiesOf(snapshot, task).length > 0;
 }
 
 /** It precedes the fix, because the task leaves its data even if the operator does nothing. It ends with a space. */

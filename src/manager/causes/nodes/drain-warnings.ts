@@ -1,5 +1,7 @@
 /** The warning about a drained node with data. `docker node update` prints no warnings, so other commands show it. */
+
 import type { Node } from "../../../shared/cluster/objects.ts";
+import { nounsOf } from "../../../shared/cluster/volumes/copy-records.ts";
 import { divergedCopiesOf } from "../../local-volumes/copies.ts";
 import { placedClaims, serviceOf } from "../../local-volumes/volume-claims.ts";
 import type { Snapshot } from "../../store/store.ts";
@@ -14,7 +16,7 @@ export function drainWarningOf(snapshot: Snapshot, node: Node): string | undefin
     .map(({ claim }) => claim)
     .filter((claim) => serviceOf(snapshot, claim) !== undefined);
   if (claims.length === 0) return undefined;
-  const volumes = someOf(claims.map(({ volume }) => volume));
+  const volumes = nounsOf(claims.map(({ volume }) => volume));
   const services = someOf(claims.map(({ service }) => service));
-  return `node ${nodeName(node)} is drained, and has data of ${services} in volume ${volumes} (a drain moves no data: see 'weft why')`;
+  return `node ${nodeName(node)} is drained, and has data of ${services} in ${volumes} (a drain moves no data: see 'weft why')`;
 }

@@ -9,6 +9,7 @@ import { attributeOf, unmetExpression } from "../../../shared/cluster/nodes/cons
 import { nodeStateOf, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Node, Task } from "../../../shared/cluster/objects.ts";
 import { phaseOf } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { nounsOf } from "../../../shared/cluster/volumes/copy-records.ts";
 import { neededCopiesOf, placeOf } from "../../local-volumes/task-place.ts";
 import type { Slot } from "../../orchestrator/slots/slots.ts";
 import { type Obstacle, unavailability } from "../../scheduler/filters.ts";
@@ -20,7 +21,7 @@ import { type Cause, cause } from "../cause.ts";
 import { type Advice, advice, joinAdvice, update } from "../commands.ts";
 import { returnFix, returnOrRemovalFix } from "../nodes/node-causes.ts";
 import { isGlobal, isMeantForNoNode, nodeOf, type Subject } from "../subject.ts";
-import { namesOf, nodeName, someOf } from "../words.ts";
+import { namesOf, nodeName } from "../words.ts";
 import { closedCopyFix, closedCopyText } from "./volume-causes.ts";
 
 /** A fix has the exits for this many copies. The next one names the others. */
@@ -111,7 +112,7 @@ function dataNodesOf(snapshot: Snapshot, task: Task): readonly Node[] {
 function dataText(snapshot: Snapshot, tasks: readonly Task[]): string {
   const copies = tasks.flatMap((task) => neededCopiesOf(snapshot, task).flat());
   const names = copies.map(({ volume, place }) => `${volume} on ${place.name}`);
-  return names.length === 0 ? "" : `; its data was written to volume ${someOf(names)}`;
+  return names.length === 0 ? "" : `; its data was written to ${nounsOf(names)}`;
 }
 
 /** The node that needs the least change. The user has excluded nodes with an unmet constraint on purpose. */

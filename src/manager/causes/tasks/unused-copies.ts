@@ -28,6 +28,7 @@ import {
   claimsMadeBy,
   claimsOn,
   hasReplica,
+  isMountedBy,
   locationOf,
   serviceOf,
 } from "../../local-volumes/volume-claims.ts";
@@ -66,7 +67,9 @@ export function unusedCopies({ snapshot, service }: Subject): readonly Cause[] {
     );
   };
   // With the slot in the volume's name, only a gap among the slots hides data.
-  const volumes = own.filter(({ slot }) => slot <= lastSlot).map(({ volume }) => volume);
+  const volumes = own
+    .filter(({ slot, volume }) => slot <= lastSlot && isMountedBy(service, volume))
+    .map(({ volume }) => volume);
   return [...new Set(volumes)].flatMap((volume) => {
     const unused = copiesOf(snapshot, volume).filter(isUnused);
     const isHarmful = unused.some(hasWrites);
@@ -81,7 +84,7 @@ export function unusedCopies({ snapshot, service }: Subject): readonly Cause[] {
       kind: "data-elsewhere",
       severity: "warning",
       ...(isHarmful ? {} : { harm: "none" }),
-      problem: `volume ${volume} ${isHarmful ? "has other writes" : "also exists"} on ${someOf(copies.map(({ place }) => place.name))}, where no task uses it`,
+      problem: `${nounOf(volume)} ${isHarmful ? "has other writes" : "also exists"} on ${someOf(copies.map(({ place }) => place.name))}, where no task uses it`,
       fix: `${mount}${back} To give it up, run ${choiceOf(snapshot, "forget", first)}.`,
     });
   });
@@ -107,7 +110,7 @@ export function separateCopies({ snapshot, service }: Subject): readonly Cause[]
       kind: "data-elsewhere",
       severity: "warning",
       harm: "none",
-      problem: `${someOf(writers)} writes another volume ${volume}, on ${someOf(others.map(({ place }) => place.name))}`,
+      problem: `${someOf(writers)} writes another ${nounOf(volume)}, on ${someOf(others.map(({ place }) => place.name))}`,
       fix: "Each node has its own files. If the services need the same ones, give them the same constraint.",
     });
   });
@@ -168,13 +171,13 @@ export function lostCopies({ snapshot, service, wanted }: Subject): readonly Cau
 
 function lacksCopy(snapshot: Snapshot, task: Task, node: Node, record: StoredRecord): boolean {
   const { volume, writers } = record;
-  const [isShared, isDeleted] = [contentOf(record) === "shared", record.state.kind === "deleted"];
+  const isShared = contentOf(record) === "shared";
   if (!directoriesOn(node, task).includes(volume)) return false;
   // A container keeps the directory with which it has started, even when the disk with its earlier files returns.
   if (writers.some(({ taskID }) => taskID === task.id))
     return mountOver(node, record) !== undefined;
-  // Shared storage is still there on other nodes, and a bind mount's files never follow a task.
-  const isOfNode = task.slot === undefined || isShared || (isBoundPath(volume) && isDeleted);
+  // Shared storage is still there on other nodes.
+  const isOfNode = task.slot === undefined || isShared;
   if (isOfNode && task.nodeID !== node.id) return false;
   if (isShared && isSharedOn(node, volume)) return false;
   return writers.some(
@@ -200,7 +203,7 @@ export function withoutReport(snapshot: Snapshot, task: Task): TaskCause | undef
         kind: "data-elsewhere",
         severity: "warning",
         harm: "none",
-        problem: `${namesOf(nodes)} has not reported on volume ${volume} since the manager's start`,
+        problem: `${namesOf(nodes)} has not reported on ${nounOf(volume)} since the manager's start`,
         fix: `If the manager has returned to a snapshot, start ${namesOf(nodes)}, which may have newer data.`,
       };
     }
@@ -210,7 +213,7 @@ export function withoutReport(snapshot: Snapshot, task: Task): TaskCause | undef
     return {
       kind: "data-elsewhere",
       severity: "warning",
-      problem: `the task may run without its data: ${namesOf(nodes)} has not reported on volume ${volume} since the manager's start`,
+      problem: `the task may run without its data: ${namesOf(nodes)} has not reported on ${nounOf(volume)} since the manager's start`,
       fix: `Start ${namesOf(nodes)}, or run 'weft doctor' there. To continue with the present copy, run ${choices.join(" and ")}. That gives up any newer data there.`,
     };
   }

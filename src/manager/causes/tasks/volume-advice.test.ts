@@ -57,7 +57,11 @@ for (const [step, text, follow] of [
     /If its data disk is not mounted, mount it/,
     (it) => listVolumes(it, { again: ["data"] }),
   ],
-  ["removing its old node", /lost for good, run 'docker node rm n1'/, (it) => removeNode(it, "n1")],
+  [
+    "removing its old node",
+    /lost for good, run 'docker node rm --force n1'/,
+    (it) => removeNode(it, "n1"),
+  ],
 ] satisfies [string, RegExp, (cluster: SimulatedCluster) => Promise<void>][]) {
   test(`if a host joins again without the volume, ${step} ends the wait`, async () => {
     await using cluster = await database({ labels: STAY });
@@ -95,7 +99,7 @@ test("the error of a task with a dead node names both exits, and what the node's
   const errors = snapshot.tasksOfService("db").map(taskErrors(snapshot, 0)).join();
   assert.match(
     errors,
-    /Start n1.*'weft volume forget data n1'.*'docker node rm n1'\. That ends the wait/,
+    /Start n1.*'weft volume forget data n1'.*'docker node rm --force n1'\. That ends the wait/,
   );
   assert.match(
     errors,

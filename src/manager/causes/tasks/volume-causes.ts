@@ -27,6 +27,7 @@ import {
   isBoundPath,
   JOB_SLOT,
   nounOf,
+  nounsOf,
 } from "../../../shared/cluster/volumes/copy-records.ts";
 import {
   directoriesOn,
@@ -63,7 +64,7 @@ import { returnOrRemovalFix } from "../nodes/node-causes.ts";
 import { removalFix } from "../nodes/node-removal.ts";
 import { merged, nodeOf, type Subject, type TaskCause } from "../subject.ts";
 import { namesOf, nodeName, slotName, someOf } from "../words.ts";
-import { awaitingBind, withoutBind } from "./bind-causes.ts";
+import { awaitingFormerFiles, withoutFormerFiles } from "./former-causes.ts";
 import {
   diskAdvice,
   lostCopies,
@@ -85,11 +86,11 @@ export function volumeCauses(subject: Subject): readonly Cause[] {
   const ofTasks = merged(
     wanted,
     (task) =>
+      awaitingFormerFiles(snapshot, task) ??
       awaitingPlace(snapshot, task) ??
-      awaitingBind(snapshot, task) ??
       awaitingFiles(subject, task) ??
       withoutData(snapshot, task) ??
-      withoutBind(snapshot, task) ??
+      withoutFormerFiles(subject, task) ??
       awaitingWriter(snapshot, task),
   );
   return [
@@ -108,6 +109,7 @@ function awaitingPlace(snapshot: Snapshot, task: Task): TaskCause | undefined {
   if (place.kind === "free") return undefined;
   if (place.kind === "run") return awaitingHome(snapshot, task, place);
   if (place.reason === "move") return awaitingMove(task, place.move);
+  if (place.reason === "former") return undefined;
   return (place.reason === "missing" ? awaitingVolume : awaitingReport)(snapshot, task, place.copy);
 }
 
@@ -118,9 +120,9 @@ function awaitingReport(snapshot: Snapshot, task: Task, { volume }: Copy): TaskC
   const wayOut =
     home === undefined
       ? wayWithoutData(snapshot, task)
-      : ` To continue with the copy on ${home.name}, run ${choiceOf(snapshot, "return", { volume, place: home })}. Any newer data on ${names} then stays behind.${cacheAdvice(task.serviceAnnotations.labels)}`;
+      : ` To continue with the copy on ${home.name}, run ${choiceOf(snapshot, "return", { volume, place: home })}. Any newer data on ${names} then stays behind.${cacheAdvice(task.serviceAnnotations.labels, task.spec)}`;
   return waitForData(
-    `the task waits for a report from ${names} after the manager's start: volume ${volume} may have newer data there`,
+    `the task waits for a report from ${names} after the manager's start: ${nounOf(volume)} may have newer data there`,
     advice`Start ${names}, or run 'weft doctor' there.${wayOut}`,
   );
 }
@@ -168,7 +170,7 @@ function diskFix(node: string, volume: string, isGlobal = false): string {
 
 /** The sentence continues with "on n1". */
 export function closedCopyText({ volume, state }: ClosedCopy, node: Node): string {
-  const subject = isBoundPath(volume) ? nounOf(volume) : `the copy of volume ${volume}`;
+  const subject = isBoundPath(volume) ? nounOf(volume) : `the copy of ${nounOf(volume)}`;
   return `${subject} is ${state === "missing" ? lackOn(node, volume) : state}`;
 }
 
@@ -180,7 +182,7 @@ export function closedCopyFix(
 ): string {
   if (state === "moving") return "Wait for the end of the move.";
   if (state === "missing")
-    return `${diskFix(node, volume, spec.mode.global !== undefined)}${cacheAdvice(spec.labels)} To continue with an empty ${isBoundPath(volume) ? "directory" : "volume"}, run ${command("weft", "volume", "forget", volume, node)}.`;
+    return `${diskFix(node, volume, spec.mode.global !== undefined)}${cacheAdvice(spec.labels, spec.taskTemplate)} To continue with an empty ${isBoundPath(volume) ? "directory" : "volume"}, run ${command("weft", "volume", "forget", volume, node)}.`;
   const old =
     state === "stale"
       ? ` To continue with the data from before the move, run ${command("weft", "volume", "return", "--force", volume, node)}.`
@@ -207,7 +209,8 @@ function drainRemark(node: Node | undefined): string {
 
 /** `first` is the step that makes the move possible. */
 function drainAdvice(node: Node | undefined, first: string): string {
-  if (node?.spec.availability !== "drain") return "";
+  const isMovable = node?.volumeClaims?.every(({ volume }) => isBoundPath(volume)) !== true;
+  if (node?.spec.availability !== "drain" || !isMovable) return "";
   return ` To take the data along, ${first}, run ${command("weft", "volume", "move", "--from", nodeName(node))}, and drain again.`;
 }
 
@@ -233,15 +236,17 @@ function awaitingHome(
   const [home] = homes as [Node];
   const fix = Number.isFinite(waitMs)
     ? {
-        fix: `${homeFix(snapshot, task, home)}${cacheAdvice(task.serviceAnnotations.labels)} After its wait the task starts elsewhere without its data.`,
+        fix: `${homeFix(snapshot, task, home)}${cacheAdvice(task.serviceAnnotations.labels, task.spec)} After its wait the task starts elsewhere without its data.`,
       }
     : stayFix(snapshot, task, home);
   return waitForData(awaitedHomeText(task, homes), fix);
 }
 
 function awaitedHomeText(task: Task, homes: readonly Node[]): string {
-  const volumes = followedVolumesOf(task).map(({ name }) => name);
-  const data = volumes.length === 0 ? "files" : `volume ${someOf(volumes)}`;
+  const volumes = followedVolumesOf(task)
+    .map(({ name }) => name)
+    .filter((name) => !isBoundPath(name) || homes.some((home) => hasCopy(home, name)));
+  const data = volumes.length === 0 ? "files" : nounsOf(volumes);
   return `the task waits for ${namesOf(homes)}, which has its ${data} and cannot take it${drainRemark(homes[0])}`;
 }
 
@@ -252,8 +257,10 @@ export function stayFix(snapshot: Snapshot, task: Task, home: Node): Advice {
   // The node's removal gives up the data of all its tasks, so it comes last.
   const [ofHome, removal] = [homeFix(snapshot, task, home), ` ${removalFix(home)}`];
   const back = ofHome.replace(removal, "");
-  // A user who has drained the node and copied its files wants to continue with them.
-  const isCopied = awaited.some(({ volume }) => copiesOf(snapshot, volume).some(isUsersCopy));
+  // A user who has drained the node and copied its files wants to continue with them. A path often has other files on each host.
+  const isCopied = awaited.some(
+    ({ volume }) => !isBoundPath(volume) && copiesOf(snapshot, volume).some(isUsersCopy),
+  );
   const ways = isCopied && isDrainedOrGone(home) ? `${offers} ${back}`.trim() : `${back}${offers}`;
   return advice`${ways}${wayWithoutData(snapshot, task)}${ofHome === back ? "" : removal}`;
 }
@@ -361,10 +368,10 @@ function problemOf(
     ),
   );
   if (isProvided || places.every(({ isUnknown }) => isUnknown === true))
-    return `the task may run without its data: volume ${volume} also exists on ${where}`;
+    return `the task may run without its data: ${nounOf(volume)} also exists on ${where}`;
   return places.some(({ isLater }) => isLater === true)
-    ? `the task lacks a part of its data: volume ${volume} has other writes on ${where}`
-    : `the task runs without its data, which is in volume ${volume} on ${where}`;
+    ? `the task lacks a part of its data: ${nounOf(volume)} has other writes on ${where}`
+    : `the task runs without its data, which is in ${nounOf(volume)} on ${where}`;
 }
 
 function ownClaimOf(snapshot: Snapshot, task: Task, volume: string): PlacedClaim | undefined {
@@ -395,7 +402,7 @@ function unnamedCopies({ snapshot, service, wanted }: Subject): readonly Cause[]
     return cause({
       kind: "data-elsewhere",
       severity: "warning",
-      problem: `volume ${volume} has different writes of ${claimantOf(own.claim)} on ${someOf(copies.map(({ name }) => name))}`,
+      problem: `${nounOf(volume)} has different writes of ${claimantOf(own.claim)} on ${someOf(copies.map(({ name }) => name))}`,
       fix: `To continue with the copy on ${other.name}, run ${choiceOf(snapshot, "return", { volume, place: other })}.${wayOn(snapshot, volume, other, own)}${usesText(own)}`,
     });
   });

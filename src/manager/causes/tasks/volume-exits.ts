@@ -7,7 +7,14 @@ import { onceForEach } from "../../../base/data/memo.ts";
 import { command } from "../../../base/text/shell-command.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
-import type { Labels, Node, Task, VolumePlace } from "../../../shared/cluster/objects.ts";
+import {
+  type Labels,
+  type Node,
+  type Task,
+  type TaskSpec,
+  type VolumePlace,
+} from "../../../shared/cluster/objects.ts";
+import { isWritable } from "../../../shared/cluster/tasks/failover.ts";
 import {
   followedVolumesOf,
   hasCopy,
@@ -83,15 +90,17 @@ export function awaitedCopiesOf(snapshot: Snapshot, task: Task): readonly Copy[]
   );
 }
 
-/** For the user of a cache, who wants no wait at all. It begins with a space, and is empty if another label would win. */
-export function cacheAdvice(labels: Labels): string {
-  if (LABELS.volumes.of(labels) === "stay") return "";
-  return ` A cache never waits if its service has the label ${LABELS.failover.name}=0.`;
+/** For a user who wants no wait at all. Each sentence begins with a space. The label is left out if another one would win. */
+export function cacheAdvice(labels: Labels, { containerSpec }: TaskSpec): string {
+  const hasBind = containerSpec.mounts?.some((mount) => mount.type === "bind" && isWritable(mount));
+  const reader = hasBind ? " A bind mount with :ro holds no task." : "";
+  if (LABELS.volumes.of(labels) === "stay") return reader;
+  return `${reader} A cache never waits if its service has the label ${LABELS.failover.name}=0.`;
 }
 
 /** The commands that start the task without its data, and the copy that it then gets. It begins with a space. */
 export function wayWithoutData(snapshot: Snapshot, task: Task): Advice {
-  return advice`${cacheAdvice(task.serviceAnnotations.labels)}${commandsWithoutData(snapshot, task)}`;
+  return advice`${cacheAdvice(task.serviceAnnotations.labels, task.spec)}${commandsWithoutData(snapshot, task)}`;
 }
 
 function commandsWithoutData(snapshot: Snapshot, task: Task): Advice {

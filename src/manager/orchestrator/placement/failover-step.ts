@@ -1,4 +1,5 @@
 /** Records each task's home and its wait for an absent node, and decides what happens when that node returns. */
+
 import { defined } from "../../../base/data/defined.ts";
 import { presenceIn, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Orchestration, Task } from "../../../shared/cluster/objects.ts";
@@ -19,6 +20,7 @@ import {
   isWanted,
   phaseOf,
 } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isBoundPath } from "../../../shared/cluster/volumes/copy-records.ts";
 import {
   followedVolumesOf,
   writesOnlySharesOn,
@@ -95,7 +97,7 @@ function returnOf(
 /** Whether the task's node stays its home even if it rejects the task. A bind mount may be storage that all hosts share. */
 function hasFixedHome(task: Task): boolean {
   return (
-    followedVolumesOf(task).some(({ isWritten }) => isWritten) ||
+    followedVolumesOf(task).some(({ name, isWritten }) => isWritten && !isBoundPath(name)) ||
     !Number.isFinite(failoverMsOf(task))
   );
 }

@@ -280,7 +280,8 @@ test("the service returns to its data although it was updated elsewhere meanwhil
 const BIND: Mount = { type: "bind", source: "/mnt/share/db", target: "/data" };
 
 for (const [what, labels, mounts, spread] of [
-  ["a bind mount leaves", {}, [BIND], "n2:1"],
+  ["a bind mount stays on", {}, [BIND], ""],
+  ["a bind mount as a cache leaves", after("0"), [BIND], "n2:1"],
   ["a local volume stays on", {}, [BIND, VOLUME], ""],
   ['a bind mount and "never" stays on', after("never"), [BIND], ""],
 ] as const) {

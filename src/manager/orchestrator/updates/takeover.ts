@@ -14,7 +14,8 @@ import {
   phaseOf,
 } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { followedVolumesOf, hasFiles } from "../../../shared/cluster/volumes/local-volumes.ts";
-import { isSentToUsersCopy } from "../../local-volumes/task-place.ts";
+import { awaitedFormerCopiesOf } from "../../local-volumes/former-copies.ts";
+import { isSentToUsersCopy, placeOf } from "../../local-volumes/task-place.ts";
 import { hasClaimOn } from "../../local-volumes/volume-claims.ts";
 import { staysWithVolumes } from "../../local-volumes/volume-policy.ts";
 import { FreedRoom } from "../../scheduler/freed-room.ts";
@@ -150,7 +151,10 @@ function awaitsClosedHome(
   wanted: readonly Task[],
 ): boolean {
   const volumes = followedVolumesOf(task);
-  if (task.status.state !== "pending" || volumes.length === 0) return false;
+  if (task.status.state !== "pending") return false;
+  if (awaitedFormerCopiesOf(snapshot, task).length > 0 && placeOf(snapshot, task).kind === "wait")
+    return true;
+  if (volumes.length === 0) return false;
   const stays =
     staysWithVolumes(snapshot, task.serviceAnnotations.labels) &&
     !isSentToUsersCopy(snapshot, task);

@@ -38,7 +38,15 @@ type ManagerUpdate = Extract<
   {
     readonly case:
       | ("assignments" | "mesh" | "overlay" | "tunnelKeys" | "gossipKeys" | "networks")
-      | ("wantedDevices" | "trust" | "role" | "askKernelMesh" | "askTrace" | "askUsage")
+      | (
+          | "wantedDevices"
+          | "awaitedDirectories"
+          | "trust"
+          | "role"
+          | "askKernelMesh"
+          | "askTrace"
+          | "askUsage"
+        )
       | "certificates";
   }
 >;
@@ -113,6 +121,9 @@ export class ManagerUpdates {
         break;
       case "wantedDevices":
         handler.onWantedDevices?.(kind.value.paths);
+        break;
+      case "awaitedDirectories":
+        handler.onAwaitedDirectories?.(kind.value.names);
         break;
       case "trust":
         this.#init.onTrust(kind.value);

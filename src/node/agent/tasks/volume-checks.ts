@@ -38,7 +38,7 @@ export function requireSoleWriter(
     const volume = writtenVolumesOf(other).find((name) => written.includes(name));
     if (volume !== undefined && isSameProgram(task, { ...other, status }))
       throw new UnavailableError(
-        `a stopping task of ${other.serviceAnnotations.name} still writes to volume ${volume}`,
+        `a stopping task of ${other.serviceAnnotations.name} still writes to ${nounOf(volume)}`,
       );
   }
 }

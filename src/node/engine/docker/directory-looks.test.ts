@@ -1,11 +1,14 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
-import { stat, writeFile } from "node:fs/promises";
+import fs, { stat, writeFile } from "node:fs/promises";
+import { syncBuiltinESMExports } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { setImmediate } from "node:timers/promises";
 import { systemClock } from "../../../base/clock.ts";
+import { pacedClock } from "../../../base/testing/paced-clock.ts";
 import { DirectoryLooks, mountTableOf } from "./directory-looks.ts";
 
 /** Each mount is "ID PARENT PATH TYPE". */
@@ -43,9 +46,18 @@ test("a mount hides the earlier ones at and below its mount point", () => {
 
 test("a look tells files from none, and shared storage from a disk", async (t) => {
   const root = makeRoot(t);
-  for (const name of ["empty", "new/lost+found", "full/sub", "ntfs", "ram", "nfs/disk/sub"])
+  for (const name of [
+    "empty",
+    "new/lost+found",
+    "full/sub",
+    "made/pgdata/base",
+    "merged",
+    "ntfs",
+    "ram",
+    "nfs/disk/sub",
+  ])
     mkdirSync(join(root, name), { recursive: true });
-  writeFileSync(join(root, "file"), "");
+  for (const name of ["file", "full/sub/rows"]) writeFileSync(join(root, name), "");
   symlinkSync(join(root, "nfs/deep"), join(root, "link"));
   symlinkSync("empty/../full", join(root, "relative"));
   symlinkSync("loop", join(root, "loop"));
@@ -53,6 +65,7 @@ test("a look tells files from none, and shared storage from a disk", async (t) =
     nfs: "nfs4",
     gluster: "fuse.glusterfs",
     ntfs: "fuseblk",
+    merged: "fuse.mergerfs",
     ram: "tmpfs",
     auto: "autofs",
   };
@@ -65,7 +78,9 @@ test("a look tells files from none, and shared storage from a disk", async (t) =
     new: "disk false",
     full: "disk true",
     relative: "disk true",
+    made: "disk false",
     ntfs: "disk false",
+    merged: "disk false",
     ram: "memory false",
     "none/below": "absent undefined",
     // These paths do not exist, so a call there would have found them absent.
@@ -74,7 +89,7 @@ test("a look tells files from none, and shared storage from a disk", async (t) =
     // The way to this disk leads through the shared file system.
     "nfs/disk": undefined,
     auto: undefined,
-    file: undefined,
+    file: "file undefined",
     loop: undefined,
   };
   const names = Object.keys(expected);
@@ -84,13 +99,38 @@ test("a look tells files from none, and shared storage from a disk", async (t) =
   assert.deepEqual(Object.fromEntries(names.map((name, at) => [name, texts[at]])), expected);
 });
 
-test("a call that hangs gives no facts, and leaves the other threads free", async (t) => {
+test("a call that hangs gives a late look, and leaves the other threads free", async (t) => {
   const root = makeRoot(t);
   const pipe = join(root, "mountinfo");
   execFileSync("mkfifo", [pipe]);
   const looks = new DirectoryLooks(systemClock, pipe);
   const found = await Promise.all(Array.from({ length: 200 }, () => looks.at([root])));
-  assert.deepEqual(new Set(found.flat()), new Set([undefined]));
+  assert.deepEqual(new Set(found.flat().map((each) => each?.storage)), new Set(["late"]));
   assert.ok((await stat(root)).isDirectory());
   await writeFile(pipe, mountinfo());
+});
+
+test("a disk that hangs leaves the looks into other disks alone", async (t) => {
+  const root = makeRoot(t);
+  for (const name of ["slow", "well"]) mkdirSync(join(root, name));
+  writeFileSync(join(root, "mountinfo"), mountinfo(`2 1 ${root}/slow ext4`));
+  const [{ lstat }, answer] = [fs, Promise.withResolvers<void>()];
+  t.mock.method(fs, "lstat", async (...args: Parameters<typeof lstat>) => {
+    const stats = await lstat(...args);
+    if (String(args[0]).endsWith("/slow")) await answer.promise;
+    return stats;
+  });
+  syncBuiltinESMExports();
+  t.after(() => {
+    t.mock.restoreAll();
+    syncBuiltinESMExports();
+  });
+  const looks = new DirectoryLooks(pacedClock, join(root, "mountinfo"));
+  const storages = async () =>
+    (await looks.at([join(root, "slow"), join(root, "well")])).map((each) => each?.storage);
+  assert.deepEqual(await storages(), ["late", "disk"]);
+  assert.deepEqual(await storages(), ["late", "disk"]);
+  answer.resolve();
+  await setImmediate();
+  assert.deepEqual(await storages(), ["disk", "disk"]);
 });

@@ -7,14 +7,29 @@ import { posix } from "node:path";
 import { type Clock, within } from "../../../base/clock.ts";
 import type { Directory } from "../../../shared/cluster/objects.ts";
 
-/** `fuseblk` is absent, because it lies on a block device of this host. */
-const SHARED_TYPE =
-  /^(nfs4?|cifs|smb3|ceph|glusterfs|lustre|beegfs|gpfs|gfs2|ocfs2|afs|9p|virtiofs|vboxsf|fuse(\..*)?)$/;
+/** Any other file system counts as local. A mistake here then causes a wait, and no start without the files. */
+const SHARED_TYPES: ReadonlySet<string> = new Set([
+  ...["nfs", "nfs4", "cifs", "smb3", "ceph", "glusterfs"],
+  ...["lustre", "beegfs", "gpfs", "gfs2", "ocfs2", "afs"],
+  ...["glusterfs", "ceph", "ceph-fuse", "mfs", "lizardfs", "juicefs", "seaweedfs", "sshfs"].map(
+    inFUSE,
+  ),
+  ...["s3fs", "gcsfuse", "geesefs", "goofys", "rclone"].map(inFUSE),
+]);
 const MEMORY_TYPE = /^(tmpfs|ramfs|devtmpfs)$/;
 /** As in the kernel. A path with more links has no facts. */
 const LINKS_MAX = 40;
-/** A disk that does not answer within this time has no facts. Neither has any other one until it answers. */
-const LOOK_MS_MAX = 1_500;
+/** A disk that does not answer within this time has no facts. */
+const CALL_MS_MAX = 1_500;
+/** A tree with more directories counts as having files. */
+const EMPTY_DIRECTORIES_MAX = 32;
+const LATE: Directory = { storage: "late", identity: "", mountPoint: "" };
+
+class LateError extends Error {}
+
+function inFUSE(name: string): string {
+  return `fuse.${name}`;
+}
 
 /** The type of each mount point's file system. */
 export type MountTable = ReadonlyMap<string, string>;
@@ -61,33 +76,40 @@ export function identityOf({ ino, birthtimeMs }: { ino: bigint; birthtimeMs: big
 export class DirectoryLooks {
   readonly #clock: Clock;
   readonly #mountinfo: string;
-  /** The looks run one after another, so a broken disk holds at most one of the process's threads. */
-  #queue: Promise<unknown> = Promise.resolve();
+  /** By mount point. The calls on a disk run one after another, so a broken disk holds at most one of the process's threads. */
+  readonly #queues = new Map<string, Promise<unknown>>();
+  /** The disks whose present call is overdue. Further calls there fail at once. */
+  readonly #hanging = new Set<string>();
 
   constructor(clock: Clock, mountinfo = "/proc/self/mountinfo") {
     this.#clock = clock;
     this.#mountinfo = mountinfo;
   }
 
-  /** Never rejects. A path that is no directory, or that cannot be read in time, gives undefined. */
+  /** Never rejects. A path that cannot be read gives undefined. */
   async at(paths: readonly string[]): Promise<readonly (Directory | undefined)[]> {
     if (paths.length === 0) return [];
+    const table = this.#call("/proc", () => readFile(this.#mountinfo, "utf8")).then(mountTableOf);
     const found: (Directory | undefined)[] = [];
-    let isAwaited = true;
-    const looks = this.#queue.then(async () => {
-      if (!isAwaited) return;
-      const mounts = mountTableOf(await readFile(this.#mountinfo, "utf8"));
-      for (const path of paths) found.push(await this.#look(path, mounts).catch(() => undefined));
-    });
-    this.#queue = looks.catch(() => {});
-    const done = this.#queue;
-    // The limit holds for each path, so a slow host with many volumes still gets its facts.
-    for (let before = -1; found.length > before; ) {
-      before = found.length;
-      if (await within(this.#clock, LOOK_MS_MAX, done)) break;
+    for (const path of paths) {
+      const look = table.then((mounts) => this.#look(path, mounts));
+      found.push(await look.catch((error) => (error instanceof LateError ? LATE : undefined)));
     }
-    isAwaited = false;
-    return paths.map((_, at) => found[at]);
+    return found;
+  }
+
+  async #call<T>(mountPoint: string, call: () => Promise<T>): Promise<T> {
+    if (this.#hanging.has(mountPoint)) throw new LateError();
+    const result = (this.#queues.get(mountPoint) ?? Promise.resolve()).then(call);
+    const done = result.catch(() => {});
+    this.#queues.set(mountPoint, done);
+    void done.then(() => {
+      this.#hanging.delete(mountPoint);
+      if (this.#queues.get(mountPoint) === done) this.#queues.delete(mountPoint);
+    });
+    if (await within(this.#clock, CALL_MS_MAX, done)) return await result;
+    if (this.#queues.has(mountPoint)) this.#hanging.add(mountPoint);
+    throw new LateError();
   }
 
   /** Follows the path name by name, because a link may lead to a shared file system. */
@@ -97,36 +119,38 @@ export class DirectoryLooks {
     for (let name = names.shift(); name !== undefined; name = names.shift()) {
       const next = posix.resolve(here, name);
       const { mountPoint, type } = mountOf(next, mounts);
-      if (SHARED_TYPE.test(type) || type === "autofs") {
+      if (SHARED_TYPES.has(type) || type === "autofs") {
         const target = posix.resolve(next, ...names);
         const last = mountOf(target, mounts);
         // A call below `autofs` would start a mount, and wait for it.
-        if (SHARED_TYPE.test(last.type)) return this.#shared(last.mountPoint);
-        if (last.type === "autofs" || SHARED_TYPE.test(type)) return undefined;
+        if (SHARED_TYPES.has(last.type)) return this.#shared(last.mountPoint);
+        if (last.type === "autofs" || SHARED_TYPES.has(type)) return undefined;
         here = last.mountPoint;
         names.splice(0, names.length, ...target.slice(here.length).split("/"));
         continue;
       }
-      const stats = await lstat(next).catch((error: NodeJS.ErrnoException) => {
-        if (error.code !== "ENOENT") throw error;
-      });
+      const stats = await this.#call(mountPoint, () => lstat(next)).catch(
+        (error: NodeJS.ErrnoException) => {
+          if (error.code !== "ENOENT") throw error;
+        },
+      );
       if (stats === undefined) return { storage: "absent", identity: "", mountPoint };
       if (stats.isSymbolicLink()) {
         if (++links > LINKS_MAX) return undefined;
-        const target = await readlink(next);
+        const target = await this.#call(mountPoint, () => readlink(next));
         names.unshift(...target.split("/"));
         if (target.startsWith("/")) here = "/";
       } else if (stats.isDirectory()) here = next;
-      else return undefined;
+      else return { storage: "file", identity: "", mountPoint };
     }
     const { mountPoint, type } = mountOf(here, mounts);
-    const stats = await lstat(here, { bigint: true });
+    const stats = await this.#call(mountPoint, () => lstat(here, { bigint: true }));
     return {
       storage: MEMORY_TYPE.test(type) ? "memory" : "disk",
       identity: identityOf(stats),
       mountPoint,
       changedAtMs: Math.max(0, Number(stats.ctimeMs)),
-      hasFiles: await hasFiles(here),
+      hasFiles: await this.#call(mountPoint, () => hasFiles(here, mounts)),
     };
   }
 
@@ -143,8 +167,16 @@ function mountOf(path: string, mounts: MountTable): { mountPoint: string; type: 
   return { mountPoint, type: mountPoint === "/" ? "" : (mounts.get(mountPoint) ?? "") };
 }
 
-async function hasFiles(path: string): Promise<boolean> {
-  for await (const { name } of await opendir(path, { bufferSize: 2 }))
-    if (name !== "lost+found") return true;
+/** Empty directories are no files, because users prepare a new disk with them. A mount below the path may have some. */
+async function hasFiles(path: string, mounts: MountTable): Promise<boolean> {
+  const directories = [path];
+  for (const directory of directories) {
+    for await (const entry of await opendir(directory, { bufferSize: 2 })) {
+      const below = posix.join(directory, entry.name);
+      if (entry.name === "lost+found") continue;
+      if (!entry.isDirectory() || mounts.has(below)) return true;
+      if (directories.push(below) > EMPTY_DIRECTORIES_MAX) return true;
+    }
+  }
   return false;
 }

@@ -21,6 +21,11 @@ export class FakeDirectories {
     this.#stacks.set(path, [{ storage: "absent", identity: "", mountPoint: "/" }]);
   }
 
+  /** A single file or a socket. */
+  makeFile(path: string): void {
+    this.#stacks.set(path, [{ storage: "file", identity: "", mountPoint: "/" }]);
+  }
+
   newDisk(hasFiles = false): Directory {
     return { storage: "disk", identity: this.newIdentity(), mountPoint: "", hasFiles };
   }

@@ -2,8 +2,11 @@
 
 /** A node's look at the path of a volume's files. */
 export interface Directory {
-  /** `absent`: nothing has this path, and the other fields describe its nearest parent's mount. */
-  readonly storage: "disk" | "memory" | "shared" | "absent";
+  /**
+   * `absent`: nothing has this path, and the other fields describe its nearest parent's mount. `file`: it is no directory.
+   * `late`: the look has not finished, so it proves nothing.
+   */
+  readonly storage: "disk" | "memory" | "shared" | "absent" | "file" | "late";
   /** The inode and the time of birth, as "INODE-MS" in base 36. */
   readonly identity: string;
   readonly mountPoint: string;
@@ -61,15 +64,15 @@ export interface CopyWriter {
   readonly taskID: string;
   /** The task's `volumeTurn`. It never falls within one record. */
   readonly turn: number;
-  /** The turn in which this replica last started on the bound path while that was empty. */
+  /** The turn in which this replica last started on the copy while that was empty. */
   readonly emptyTurn?: number;
+  /** The mount's path in the task. */
+  readonly target?: string;
 }
 
 export interface StoredRecord extends CopyRecord {
   /** `open`: the copy has vanished under its service. `accepted`: a user has given the missing copy up. */
   readonly loss?: "open" | "accepted";
-  /** The writers whose files in this bound path a user has given up. Other replicas keep theirs. */
-  readonly forgottenTasks?: readonly string[];
 }
 
 /** A record in a node's file, in its reports and in the store. Only `record-format.ts` reads the state's fields. */
@@ -81,7 +84,10 @@ export interface EncodedRecord extends Omit<CopyRecord, "state"> {
   readonly isReplaced?: true;
 }
 
-export type EncodedStoredRecord = EncodedRecord & Omit<StoredRecord, "state">;
+export interface EncodedStoredRecord extends EncodedRecord, Pick<StoredRecord, "loss"> {
+  /** In a store of 0.8.0: the writers whose files in this bound path a user has given up. */
+  readonly forgottenTasks?: readonly string[];
+}
 
 /** The generations that a move has brought to a node, until that node has recorded them. */
 export type MovedCopy = Pick<CopyRecord, "volume" | "continues">;

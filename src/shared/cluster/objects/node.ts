@@ -142,20 +142,24 @@ export interface NodeDescription {
   /** The cluster volumes that the node has mounted, or may have. */
   readonly volumes?: readonly string[];
   /**
-   * The names of the Engine's volumes on the host's own disks, without anonymous ones. Absent from nodes up to 0.3.0, and
-   * if the Engine has too many or has not listed them.
+   * The names of the Engine's volumes on the host's own disks, without anonymous ones. Absent if the Engine has thousands, or
+   * has not listed them.
    */
   readonly localVolumes?: readonly string[];
-  /** Those of `localVolumes` that lie in memory, as with the option `type=tmpfs`. Absent from nodes of 0.5.0. */
+  /** The digests of the volumes that no task needs, if `localVolumes` has no room for them. */
+  readonly otherVolumes?: string;
+  /** The sources of bind mounts that are directories, and those that are other files. Only those that tasks need count. */
+  readonly boundPaths?: readonly string[];
+  readonly filePaths?: readonly string[];
+  /** The awaited volumes and paths that the lists cover. Absent from a node that takes no such question. */
+  readonly lookedFor?: readonly string[];
+  /** The volumes and bound paths that lie in memory, as with the option `type=tmpfs`. */
   readonly memoryVolumes?: readonly string[];
-  /**
-   * Those of `localVolumes`, and of the paths in `bindRecords`, without files, with files, and on a shared file system.
-   * One in no list is unknown, as on nodes of 0.7.0.
-   */
+  /** The volumes and bound paths without files, with files, and on a shared file system. One in no list is unknown. */
   readonly emptyVolumes?: readonly string[];
   readonly filledVolumes?: readonly string[];
   readonly sharedVolumes?: readonly string[];
-  /** The records of bind mounts. They are sent apart, because a leader of 0.7.0 would take a path for a volume. */
+  /** The records of bind mounts. */
   readonly bindRecords?: readonly EncodedRecord[];
   /** Those of missing copies come first. Absent in the store, which has `Node.copyRecords`. */
   readonly copyRecords?: readonly EncodedRecord[];

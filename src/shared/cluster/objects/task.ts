@@ -206,7 +206,7 @@ export interface Task extends ObjectMeta {
   readonly requiredFiles?: readonly string[];
   /** The directories that have been on a shared file system. The node rejects the task if it has only an empty directory there. */
   readonly requiredShares?: readonly string[];
-  /** The bound paths in which its replica has files on another node. The task waits while one of them is an empty directory. */
+  /** Set by a leader of 0.8.0: the bound paths in which its replica has files on another node. The task waits while one is empty. */
   readonly requiredBinds?: readonly string[];
   /** Orders the writers of local volumes without a clock. It exceeds each turn that a node had reported at the assignment. */
   readonly volumeTurn?: number;

@@ -1,6 +1,5 @@
 /** Which tasks wait for an absent node, and which have their data there (docs/internals/decisions/0018). */
 
-import { canonicalHostPath } from "../../../base/disk/host-path.ts";
 import type { Wait } from "../labels/basic-values.ts";
 import { LABELS } from "../labels/label-table.ts";
 import { isDrainedOrGone, isSuspected, nodeStateOf, presenceOf } from "../nodes/node-state.ts";
@@ -12,6 +11,7 @@ import {
   type Task,
   type TaskSpec,
 } from "../objects.ts";
+import { isSocket, isSystemPath } from "../volumes/system-paths.ts";
 import { hasEnded, isWanted, phaseOf } from "./task-lifecycle.ts";
 
 /** The wait of a task that must not run twice. It outlasts the restart of a switch or of a Docker Engine. */
@@ -29,24 +29,6 @@ const NETWORK_TYPES: ReadonlySet<string> = new Set([
   "ceph",
   "glusterfs",
 ]);
-/** Managers cannot see a node's files, so they recognize a socket by its name. */
-const SOCKET_ENDINGS = [".sock", ".socket"];
-/** Paths that describe the host and hold no data. Many stack files mount them without `:ro`. */
-const HOST_PATHS: ReadonlySet<string> = new Set([
-  ...["localtime", "timezone", "hostname", "machine-id", "os-release"].map(
-    (name) => `/etc/${name}`,
-  ),
-  "/run",
-]);
-/** The same, with everything below them. */
-const HOST_TREES = [
-  "/proc",
-  "/sys",
-  "/run/dbus",
-  "/run/udev",
-  "/lib/modules",
-  "/usr/share/zoneinfo",
-];
 
 /** Whether the task writes to its host's files or to a volume, which two copies must not do at once. */
 export function keepsData({ containerSpec }: TaskSpec): boolean {
@@ -54,18 +36,8 @@ export function keepsData({ containerSpec }: TaskSpec): boolean {
 }
 
 export function isWritable({ type, readOnly, source = "", target }: Mount): boolean {
-  if (type === "bind" && (holdsNoData(source) || isSocket(target))) return false;
+  if (type === "bind" && (isSystemPath(source) || isSocket(target))) return false;
   return STORING_TYPES.has(type) && readOnly !== true;
-}
-
-function holdsNoData(source: string): boolean {
-  const path = canonicalHostPath(source);
-  const isInTree = HOST_TREES.some((tree) => `${path}/`.startsWith(`${tree}/`));
-  return isSocket(path) || HOST_PATHS.has(path) || isInTree;
-}
-
-function isSocket(path: string): boolean {
-  return SOCKET_ENDINGS.some((ending) => canonicalHostPath(path).endsWith(ending));
 }
 
 /**

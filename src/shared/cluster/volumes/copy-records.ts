@@ -1,5 +1,7 @@
 /** Updates and compares the records of copies. Pure. */
+
 import { defined } from "../../../base/data/defined.ts";
+import { shortList } from "../../../base/text/short-list.ts";
 import {
   type Content,
   type CopyRecord,
@@ -58,6 +60,14 @@ export function nounOf(name: string): string {
   return `${isBoundPath(name) ? "directory" : "volume"} ${name}`;
 }
 
+/** As "volume a, b and directory /c". */
+export function nounsOf(names: readonly string[]): string {
+  const byNoun = Map.groupBy(new Set(names), (name) =>
+    isBoundPath(name) ? "directory" : "volume",
+  );
+  return Array.from(byNoun, ([noun, some]) => `${noun} ${shortList(some)}`).join(" and ");
+}
+
 /** A node's reason to hold a task. Managers recognize it in the task's status. */
 export function emptyText(name: string): string {
   return `${nounOf(name)} is empty`;
@@ -100,7 +110,12 @@ export function checkedRecord(
   const isFirstLook = record.directory === undefined;
   const unchanged = { ...record, state: { kind: content } };
   if (directory === undefined) return isFirstLook ? unchanged : record;
-  if (!isFirstLook && !isInDirectory(record, directory))
+  // Another program takes the files of a job away, as with dumps. The next run needs none of them.
+  const isOutput =
+    record.writers.every(({ slot }) => slot === JOB_SLOT) &&
+    directory.storage === "disk" &&
+    directory.mountPoint === record.mountPoint;
+  if (!isFirstLook && !isOutput && !isInDirectory(record, directory))
     return asMissing(record, disk, directory.mountPoint);
   if (content === "shared") return unchanged;
   const placed = { ...record, ...placeOf(directory), foundAtMs: record.foundAtMs ?? nowMs };
@@ -110,7 +125,8 @@ export function checkedRecord(
   if (directory.hasFiles === true)
     return content === "none" && !isWritten ? undefined : having("files");
   // A task may empty its own directory, as a queue does. Its successor then lacks nothing.
-  if (content === "files" && (isMissing(record) || !wasWritten)) return asMissing(record, disk);
+  if (content === "files" && !isOutput && (isMissing(record) || !wasWritten))
+    return asMissing(record, disk);
   if (isWritten) return having("unseen");
   // The directory of such a record may be the mount point of a disk that is away.
   return isFirstLook ? unchanged : having("none");
@@ -135,9 +151,11 @@ export function withWriter(
   task: Task,
   {
     directory,
+    target,
     ...copy
   }: Pick<CopyRecord, "volume" | "identity" | "disk" | "generation" | "foundAtMs"> &
-    Pick<Sighting, "directory">,
+    Pick<Sighting, "directory"> &
+    Pick<CopyWriter, "target">,
 ): readonly CopyRecord[] {
   const isOfVolume = ({ volume }: { readonly volume: string }) => volume === copy.volume;
   const old = records.findLast(
@@ -147,12 +165,12 @@ export function withWriter(
   const turn = Math.min(Math.max(task.volumeTurn ?? 0, lastTurnOf(old)), Number.MAX_SAFE_INTEGER);
   const writer = { ...writerOf(task), serviceID: task.serviceID, taskID: task.id, turn };
   const emptyTurn =
-    isBoundPath(copy.volume) && directory?.hasFiles === false
+    directory?.hasFiles === false
       ? turn
       : old?.writers.find((each) => isSameWriter(each, writer))?.emptyTurn;
   const writers = [
     ...(old?.writers ?? []).filter((each) => !isSameWriter(each, writer)),
-    { ...writer, ...defined({ emptyTurn }) },
+    { ...writer, ...defined({ emptyTurn, target }) },
   ];
   // A write to a copy that was sent on begins a new chain.
   const origin = task.movedCopies?.find(isOfVolume) ?? (old?.isSent ? undefined : old);

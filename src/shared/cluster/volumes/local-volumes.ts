@@ -1,15 +1,19 @@
-/** The named volumes that exist separately on each node, and the tasks that follow them (docs/guides/volumes.md). */
+/**
+ * The volumes that exist separately on each node, and the tasks that follow them (docs/guides/volumes.md). The source of a
+ * writable bind mount is such a volume, and its path is its name.
+ */
 
+import { posix } from "node:path";
 import { onceForEach } from "../../../base/data/memo.ts";
 import { canonicalHostPath } from "../../../base/disk/host-path.ts";
 import { commandLine } from "../../../base/text/shell-command.ts";
 import { LABELS } from "../labels/label-table.ts";
-import { FILE_CHECKS } from "../nodes/node-features.ts";
 import type { Labels, Mount, Node, Task } from "../objects.ts";
 import { hasAddress, isShared, isWritable } from "../tasks/failover.ts";
 import { expandText, type TemplateNode } from "../tasks/template.ts";
 import { isBoundPath, isMissing } from "./copy-records.ts";
 import { decodeRecords } from "./record-format.ts";
+import { isAmongOtherVolumes } from "./volume-digests.ts";
 
 export interface LocalVolume {
   readonly name: string;
@@ -29,8 +33,8 @@ export function isLocalVolume(mount: Mount): boolean {
 }
 
 /** The mount's source for this task. On one node, equal results mean equal sources. */
-export function sourceOf(task: Task, { source = "" }: Mount): string {
-  return source.includes("{{") ? (expandText(task, ANY_NODE, source) ?? OF_NODE) : source;
+export function sourceOf(task: Task, mount: Mount): string {
+  return directoryNameOf(task, ANY_NODE, mount) ?? OF_NODE;
 }
 
 /** A service without a wait for its node declares its volumes as caches. */
@@ -49,7 +53,7 @@ export function followedVolumesOf(task: Task): readonly LocalVolume[] {
 
 const followedBy = onceForEach((task: Task): readonly LocalVolume[] => {
   if (!followsVolumes(task.serviceAnnotations.labels)) return NONE;
-  const mounts = (task.spec.containerSpec.mounts ?? []).filter(isLocalVolume);
+  const mounts = (task.spec.containerSpec.mounts ?? []).filter(isDirectory);
   return [...Map.groupBy(mounts, (mount) => sourceOf(task, mount))]
     .filter(([name]) => !name.includes(OF_NODE) && !name.includes(task.id))
     .map(([name, uses]) => ({ name, isWritten: uses.some(({ readOnly }) => readOnly !== true) }));
@@ -58,16 +62,11 @@ const followedBy = onceForEach((task: Task): readonly LocalVolume[] => {
 /** The names of all its local volumes, whether the task follows them or not. */
 export function mountedVolumesOf(task: Task): readonly string[] {
   return (task.spec?.containerSpec?.mounts ?? [])
-    .filter(isLocalVolume)
+    .filter(isDirectory)
     .map((mount) => sourceOf(task, mount));
 }
 
 /** The same with the node's values in templates. */
-export function mountedVolumesOn(node: Node, task: Task): readonly string[] {
-  return directoriesOn(node, task).filter((name) => !isBoundPath(name));
-}
-
-/** The names of its local volumes and of the paths that it may write, with the node's values in templates. */
 export function directoriesOn(node: Node, task: Task): readonly string[] {
   return (task.spec?.containerSpec?.mounts ?? [])
     .filter(isDirectory)
@@ -79,7 +78,7 @@ export function hasDirectories(task: Task): boolean {
   return task.spec?.containerSpec?.mounts?.some(isDirectory) === true;
 }
 
-function isDirectory(mount: Mount): boolean {
+export function isDirectory(mount: Mount): boolean {
   return isLocalVolume(mount) || (mount.type === "bind" && isWritable(mount));
 }
 
@@ -90,17 +89,30 @@ const templateNodeOf = onceForEach(
 /** The names of the local volumes that it may write, whether the task follows them or not. */
 export function writtenVolumesOf(task: Task): readonly string[] {
   return (task.spec?.containerSpec?.mounts ?? [])
-    .filter((mount) => isLocalVolume(mount) && mount.readOnly !== true)
+    .filter((mount) => isDirectory(mount) && mount.readOnly !== true)
     .map((mount) => sourceOf(task, mount));
 }
 
-/** The written volumes and bound paths that outlive the task and are no cache, by their names on this node. */
-export function recordedVolumesOf(task: Task, node: TemplateNode): readonly string[] {
+export interface RecordedMount {
+  readonly name: string;
+  /** The path in the task. */
+  readonly target: string;
+}
+
+/** The written volumes that outlive the task and are no cache, by their names on this node. */
+export function recordedMountsOf(task: Task, node: TemplateNode): readonly RecordedMount[] {
   if (task.oneOff !== undefined || !followsVolumes(task.serviceAnnotations.labels)) return [];
-  const names = (task.spec?.containerSpec?.mounts ?? [])
-    .filter((mount) => isWritable(mount) && isDirectory(mount))
-    .flatMap((mount) => directoryNameOf(task, node, mount) ?? []);
-  return [...new Set(names)].filter((name) => !name.includes(task.id));
+  const mounts = (task.spec?.containerSpec?.mounts ?? []).filter(isWritable).filter(isDirectory);
+  return [...Map.groupBy(mounts, (mount) => directoryNameOf(task, node, mount))].flatMap(
+    ([name, [first]]) =>
+      name === undefined || name.includes(task.id)
+        ? []
+        : { name, target: posix.resolve("/", first?.target ?? "") },
+  );
+}
+
+export function recordedMountsOn(node: Node, task: Task): readonly RecordedMount[] {
+  return recordedMountsOf(task, templateNodeOf(node));
 }
 
 /** The name under which the node records the mount's source. */
@@ -123,8 +135,7 @@ export function boundDeviceOf({
 
 /** Whether the node lacks the volume, and would create it for the task on a bound device. It looks into that device first. */
 export function bindsAgainOn(node: Node, task: Task, name: string): boolean {
-  if (!node.description?.features?.includes(FILE_CHECKS) || hasVolume(node, name) !== false)
-    return false;
+  if (hasVolume(node, name) !== false) return false;
   const mount = task.spec.containerSpec.mounts?.find(
     (each) => directoryNameOf(task, templateNodeOf(node), each) === name,
   );
@@ -136,19 +147,26 @@ export function removalCommandOf(volume: string): string {
   return `${commandLine("docker", "ps", "-aqf", `volume=${volume}`)} | xargs -r docker rm && ${commandLine("docker", "volume", "rm", volume)}`;
 }
 
-/** Whether the node has the volume. Undefined if it does not report its volumes, as with 0.3.0. */
-export function hasVolume({ description }: Node, name: string): boolean | undefined {
-  const names = description?.localVolumes;
-  return names === undefined ? undefined : setOf(names).has(name);
+/**
+ * Whether the node has the volume. Undefined if it does not report its volumes. A node reports a path only if a task has
+ * written it there, or waits for it.
+ */
+export function hasVolume(node: Node, name: string): boolean | undefined {
+  const { description } = node;
+  if (description?.localVolumes === undefined) return undefined;
+  if (!isBoundPath(name))
+    return isAmong(description.localVolumes, name) || isAmongOtherVolumes(description, name);
+  return isAmong(description.boundPaths, name) || hasFiles(node, name) || hasRecord(node, name);
 }
 
-/**
- * Whether the node has a copy that counts. An empty directory is none, unless a writer uses it or has left it so.
- * Undefined if the node does not tell, as for a bound path that is not empty.
- */
+/** The volumes and bound paths that the node lists by name. */
+export function listedOn({ description }: Node): readonly string[] {
+  return [...(description?.localVolumes ?? []), ...(description?.boundPaths ?? [])];
+}
+
+/** Whether the node has a copy that counts. An empty directory is none, unless a writer uses it or has left it so. */
 export function hasCopy(node: Node, name: string): boolean | undefined {
-  if (hasFiles(node, name) !== false) return isBoundPath(name) ? undefined : hasVolume(node, name);
-  return hasRecord(node, name);
+  return hasFiles(node, name) === false ? hasRecord(node, name) : hasVolume(node, name);
 }
 
 function hasRecord({ copyRecords }: Node, name: string): boolean {
@@ -156,7 +174,7 @@ function hasRecord({ copyRecords }: Node, name: string): boolean {
   return records.some((record) => record.volume === name && !isMissing(record));
 }
 
-/** The node's last look into a volume or a bound path. Undefined if it cannot look, as with 0.7.0. */
+/** The node's last look into a volume or a bound path. Undefined if it cannot look. */
 export function hasFiles({ description }: Node, name: string): boolean | undefined {
   if (isAmong(description?.emptyVolumes, name)) return false;
   return isAmong(description?.filledVolumes, name) ? true : undefined;
@@ -165,6 +183,11 @@ export function hasFiles({ description }: Node, name: string): boolean | undefin
 /** The word for a copy that the node lacks. */
 export function lackOn(node: Node | undefined, name: string): "empty" | "missing" {
   return node !== undefined && hasFiles(node, name) === false ? "empty" : "missing";
+}
+
+/** Whether the source of a bind mount is a single file, a socket or a device there. */
+export function isFileOn({ description }: Node, name: string): boolean {
+  return isAmong(description?.filePaths, name);
 }
 
 export function isSharedOn(node: Node | undefined, name: string): boolean {

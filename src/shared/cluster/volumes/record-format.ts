@@ -9,11 +9,12 @@ export const decodeRecords = onceForEach(
 );
 
 function decodeRecord(encoded: EncodedStoredRecord): StoredRecord {
-  const { isShared, content, isMissing, isDeleted, isReplaced, ...rest } = encoded;
+  const { isShared, content, isMissing, isDeleted, isReplaced, forgottenTasks, ...rest } = encoded;
   const was: Content = isShared ? "shared" : (content ?? "unseen");
   const kind = isReplaced ? "replaced" : isDeleted ? "deleted" : "away";
   const state: RecordState = isMissing ? { kind, was } : { kind: was };
-  return { ...rest, state };
+  const isForgotten = rest.writers.every(({ taskID }) => forgottenTasks?.includes(taskID));
+  return { ...rest, state, ...(forgottenTasks && isForgotten && { loss: "accepted" }) };
 }
 
 export function encodeRecord(record: StoredRecord): EncodedStoredRecord {

@@ -7,7 +7,7 @@ import type { SimNode } from "../node.ts";
 import { setAvailability } from "../operations/nodes.ts";
 import { create, redeploy, setImage } from "../operations/services.ts";
 import { KINDS, webSpec } from "../operations/specs.ts";
-import { CHOOSE_STAY } from "../operations/volume-policy.ts";
+import { choosePolicy } from "../operations/volume-policy.ts";
 import type { Stage } from "../run.ts";
 import { scenario } from "../scenario.ts";
 
@@ -78,6 +78,7 @@ scenario(
   THREE,
   async (stage) => {
     const { cluster, random, converge } = stage;
+    await choosePolicy(cluster, random, "leave");
     const [first, home] = await database(stage);
     await setAvailability(cluster, random, home, "drain");
     await converge();
@@ -107,14 +108,14 @@ async function reboot(
   node.powerOn();
 }
 
-for (const policy of ["leave", "stay"]) {
+for (const policy of ["leave", "stay"] as const) {
   scenario(
     `a local volume's rows survive a round of drains and reboots with ${policy}`,
     THREE,
     async (stage) => {
       const { cluster, random, converge } = stage;
+      await choosePolicy(cluster, random, policy);
       const [first, home] = await database(stage);
-      await cluster.ask(first, "POST", `/weft/volumes/policy?name=${policy}`);
       for (const node of new Set([home, ...cluster.nodes])) {
         await setAvailability(cluster, random, node, "drain");
         await cluster.world.sleep(20_000);
@@ -157,9 +158,8 @@ scenario(
   "a local volume that is gone after a reboot keeps its task waiting",
   THREE,
   async (stage) => {
-    const { cluster, random, converge } = stage;
+    const { cluster, converge } = stage;
     const [first, home] = await database(stage);
-    await CHOOSE_STAY.run(cluster, random);
     await reboot(stage, home, 5_000, () => home.engine.removeVolume("files"));
     await cluster.world.sleep(60_000);
     assert.deepEqual(await problems(stage, first), [

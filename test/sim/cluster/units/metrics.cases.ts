@@ -19,6 +19,7 @@ import { SCALED, work } from "../operations/scaling.ts";
 import { create, scale } from "../operations/services.ts";
 import { BROKEN_IMAGE, KINDS, type ServiceSpec, webSpec } from "../operations/specs.ts";
 import { deployReport } from "../operations/timing.ts";
+import { choosePolicy } from "../operations/volume-policy.ts";
 import { createSocket } from "../platform/dgram.ts";
 import { fork } from "../world/chance.ts";
 import { currentProcess } from "../world/process.ts";
@@ -247,6 +248,7 @@ async function scaling({ cluster, random, proofs, nodes: [n1] }: Stage) {
 }
 
 async function divergedVolume({ cluster, random, proofs, nodes: [n1] }: Stage) {
+  await choosePolicy(cluster, random, "leave");
   await create(cluster, random, { Name: "files1", ...KINDS.files(random) });
   await cluster.world.sleep(30_000);
   const { host } = cluster.programs.find(({ service }) => service === "files1") ?? assert.fail();

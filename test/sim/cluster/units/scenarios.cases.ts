@@ -1,4 +1,5 @@
 /** Whole clusters in situations that random seeds have found, or would seldom find. */
+
 import assert from "node:assert/strict";
 import { killHost } from "../checks/limits.ts";
 import type { SimNode } from "../node.ts";
@@ -6,6 +7,7 @@ import { setAvailability } from "../operations/nodes.ts";
 import { update } from "../operations/operation.ts";
 import { create } from "../operations/services.ts";
 import { KINDS, type ServiceSpec, webSpec } from "../operations/specs.ts";
+import { choosePolicy } from "../operations/volume-policy.ts";
 import { scenario } from "../scenario.ts";
 
 const THREE = { nodes: 3, managers: 1 };
@@ -76,6 +78,7 @@ scenario(
   async ({ cluster, random, converge }) => {
     const [first, ...others] = cluster.nodes as [SimNode, ...SimNode[]];
     await setAvailability(cluster, random, first, "drain");
+    await choosePolicy(cluster, random, "leave");
     await create(cluster, random, { Name: "db1", ...KINDS.db(random) });
     await converge();
     const home = others.find(({ engine }) => engine.programs.size > 0) as SimNode;

@@ -10,7 +10,6 @@ import { BOOT_MS, join, removeNode, setAvailability } from "../operations/nodes.
 import { create } from "../operations/services.ts";
 import { KINDS } from "../operations/specs.ts";
 import { move } from "../operations/volume-move.ts";
-import { CHOOSE_STAY } from "../operations/volume-policy.ts";
 import type { Stage } from "../run.ts";
 import { scenario } from "../scenario.ts";
 
@@ -26,7 +25,6 @@ async function database({
 }: Stage): Promise<readonly [SimNode, SimNode, SimNode]> {
   const nodes = cluster.nodes as [SimNode, SimNode, SimNode];
   const others = [nodes[0], nodes[2]];
-  await CHOOSE_STAY.run(cluster, random);
   for (const node of others) await setAvailability(cluster, random, node, "pause");
   await create(cluster, random, { Name: "files1", ...KINDS.files(random) });
   await converge();

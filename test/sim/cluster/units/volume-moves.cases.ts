@@ -1,4 +1,5 @@
 /** Moves of a database's volume that meet failures and other commands. checks/moved-data.ts watches the data. */
+
 import assert from "node:assert/strict";
 import type { WhyAnswer } from "../../../../src/daemon/api/weft/reports/why-answer.ts";
 import type { VolumesAnswer } from "../../../../src/daemon/api/weft/volumes/volumes-answer.ts";
@@ -9,6 +10,7 @@ import type { SimNode } from "../node.ts";
 import { setAvailability } from "../operations/nodes.ts";
 import { create, redeploy, setImage } from "../operations/services.ts";
 import { MOVE_STEPS, type MoveStep, move } from "../operations/volume-move.ts";
+import { choosePolicy } from "../operations/volume-policy.ts";
 import { attempt } from "../rounds.ts";
 import type { Stage } from "../run.ts";
 import { scenario } from "../scenario.ts";
@@ -250,6 +252,7 @@ scenario(
   THREE,
   async (stage) => {
     const { cluster, random, converge } = stage;
+    await choosePolicy(cluster, random, "leave");
     const db = await database(stage);
     const source = db.nodeOf() as SimNode;
     await setAvailability(cluster, random, source, "drain");

@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { update } from "../operations/operation.ts";
 import { create } from "../operations/services.ts";
 import { KINDS, type ServiceSpec } from "../operations/specs.ts";
-import { CHOOSE_STAY } from "../operations/volume-policy.ts";
 import { scenario } from "../scenario.ts";
 
 scenario(
@@ -19,7 +18,6 @@ scenario(
       return busyNodes().map(({ name }) => name);
     };
     const deploy = (next: ServiceSpec) => update(cluster, random, "/services/db1", () => next);
-    await CHOOSE_STAY.run(cluster, random);
     const [home] = await placesAfter(create(cluster, random, spec));
     const Placement = { Constraints: [`node.hostname!=${home}`] };
     const elsewhere = { ...spec, TaskTemplate: { ...spec.TaskTemplate, Placement } };

@@ -35,4 +35,6 @@ export interface MovableAnswer {
   /** Those that tasks follow. Each group moves together. */
   readonly Groups: readonly (readonly string[])[];
   readonly Others: readonly string[];
+  /** One text for each bind mount with data, which no move copies. */
+  readonly Problems?: readonly string[];
 }

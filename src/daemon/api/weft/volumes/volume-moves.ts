@@ -1,8 +1,9 @@
 /** `/weft/volumes/moves`: the managers' part of `weft volume move`. The command copies the data. */
+
 import * as v from "valibot";
 import { InvalidParameterError } from "../../../../base/errors.ts";
 import { newID } from "../../../../base/ids.ts";
-import { slotName } from "../../../../manager/causes/words.ts";
+import { nodeName, slotName, someOf } from "../../../../manager/causes/words.ts";
 import { markOf, unusableCopies } from "../../../../manager/local-volumes/move-marks.ts";
 import { findNode } from "../../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../../manager/store/store.ts";
@@ -14,11 +15,12 @@ import {
   endMove,
   findMove,
 } from "../../../../manager/volume-moves/move-writes.ts";
-import { planMove } from "../../../../manager/volume-moves/plan-move.ts";
+import { bindAdvice, boundCopiesOn, planMove } from "../../../../manager/volume-moves/plan-move.ts";
 import { decodeValue } from "../../../../shared/cluster/objects/schema.ts";
 import { MOVE_PHASES } from "../../../../shared/cluster/objects.ts";
 import { isWritable } from "../../../../shared/cluster/tasks/failover.ts";
 import { isWanted } from "../../../../shared/cluster/tasks/task-lifecycle.ts";
+import { listedOn } from "../../../../shared/cluster/volumes/local-volumes.ts";
 import { setChange } from "../../changes/changed-object.ts";
 import { addNetwork } from "../../networks/networks.ts";
 import { type Answer, type ApiCall, bodyOf, param } from "../../request/call.ts";
@@ -46,10 +48,15 @@ export function listMovableVolumes({ context, query }: ApiCall): Answer {
   const snapshot = requireManager(context).store.view();
   const node = findNode(snapshot, query.get("node") ?? "");
   const Groups = volumeGroupsOn(snapshot, node);
-  const Others = (node.description?.localVolumes ?? []).filter(
-    (name) => !Groups.flat().includes(name) && markOf(snapshot, name, node) === undefined,
-  );
-  return { status: 200, body: { Groups, Others } satisfies MovableAnswer };
+  const byPath = Map.groupBy(boundCopiesOn(snapshot, node), ({ volume }) => volume);
+  const Problems = Array.from(byPath, ([path, copies]) => {
+    const services = someOf(copies.map(({ service }) => service));
+    return `the bind mount ${path} stays on ${nodeName(node)}, with the files of ${services}. ${bindAdvice(path, nodeName(node))}`;
+  });
+  const Others = listedOn(node)
+    .filter((name) => !Groups.flat().includes(name) && !byPath.has(name))
+    .filter((name) => markOf(snapshot, name, node) === undefined);
+  return { status: 200, body: { Groups, Others, Problems } satisfies MovableAnswer };
 }
 
 export async function postVolumeMove(call: ApiCall): Promise<Answer> {

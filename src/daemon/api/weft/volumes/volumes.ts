@@ -6,12 +6,10 @@ import { shortList } from "../../../../base/text/short-list.ts";
 import { nodeName, slotName } from "../../../../manager/causes/words.ts";
 import { copyOn, divergedCopiesOf, isUnusable } from "../../../../manager/local-volumes/copies.ts";
 import { lossesOn } from "../../../../manager/local-volumes/losses.ts";
-import { recordOn } from "../../../../manager/local-volumes/stored-records.ts";
 import {
   forgetCopies,
   forgetLeftCopies,
   isCopyInUse,
-  leaversOf,
 } from "../../../../manager/local-volumes/volume-choices.ts";
 import { acceptLoss } from "../../../../manager/local-volumes/volume-claim-writes.ts";
 import {
@@ -24,12 +22,13 @@ import type { Snapshot, Transaction } from "../../../../manager/store/store.ts";
 import { returnToUsableCopy } from "../../../../manager/volume-moves/move-writes.ts";
 import type { VolumePlace } from "../../../../shared/cluster/objects.ts";
 import { hasEnded } from "../../../../shared/cluster/tasks/task-lifecycle.ts";
-import { isBoundPath, nounOf } from "../../../../shared/cluster/volumes/copy-records.ts";
+import { nounOf } from "../../../../shared/cluster/volumes/copy-records.ts";
 import {
+  directoriesOn,
   hasFiles,
   hasVolume,
   isSharedOn,
-  mountedVolumesOn,
+  listedOn,
 } from "../../../../shared/cluster/volumes/local-volumes.ts";
 import { type Answer, type ApiCall, boolParam } from "../../request/call.ts";
 import { requireManager } from "../../request/manager.ts";
@@ -51,7 +50,9 @@ export function listLocalVolumes({ context }: ApiCall): Answer {
     ),
     Unlisted: snapshot
       .list("node")
-      .filter(({ description }) => description?.localVolumes === undefined)
+      .filter(
+        ({ description }) => description?.localVolumes === undefined || description.otherVolumes,
+      )
       .map(nodeName)
       .sort(),
   };
@@ -61,12 +62,12 @@ export function listLocalVolumes({ context }: ApiCall): Answer {
 function mentionsIn(snapshot: Snapshot): readonly Mention[] {
   const ofNodes = snapshot.list("node").flatMap((node) => {
     const place = locationOf(node);
-    const listed = (node.description?.localVolumes ?? []).map((volume) => ({ volume, place }));
+    const listed = listedOn(node).map((volume) => ({ volume, place }));
     const used = snapshot
       .tasksOfNode(node.id)
       .filter((task) => !hasEnded(task))
       .flatMap((task) =>
-        mountedVolumesOn(node, task)
+        directoriesOn(node, task)
           .filter((volume) => hasVolume(node, volume) !== false)
           .map((volume) => ({ volume, place, user: slotName(task) })),
       );
@@ -135,12 +136,7 @@ export function forgetNamedCopy(tx: Transaction, volume: string, node: string): 
     acceptLoss(tx, volume, replaced);
     return `Gave up the lost files of ${copy}. Its tasks continue with the present ones.`;
   }
-  const isBindInUse = (id: string) => {
-    const host = tx.get("node", id);
-    const record = isBoundPath(volume) && !hasLoss(id) ? recordOn(host, volume) : undefined;
-    return host !== undefined && record !== undefined && leaversOf(tx, host, record).length === 0;
-  };
-  const unused = nodeIDs.filter((id) => !isCopyInUse(tx, volume, id) && !isBindInUse(id));
+  const unused = nodeIDs.filter((id) => !isCopyInUse(tx, volume, id));
   if (unused.length > 0) {
     const claims = unused.flatMap((id) => copyOn(tx, volume, id)?.claims ?? []);
     const owners = shortList([...new Set(claims.map(claimantOf))]);
@@ -177,7 +173,7 @@ export function returnToNamedCopy(
   returnToUsableCopy(tx, volume, node, isForced);
   const owners = shortList((copyOn(tx, volume, node.id)?.claims ?? []).map(claimantOf));
   const whose = owners === "" ? "" : ` as the data of ${owners}`;
-  return `Chose volume ${volume} on ${nodeName(node)}${whose}. Its tasks continue there, and no file was deleted.`;
+  return `Chose ${nounOf(volume)} on ${nodeName(node)}${whose}. Its tasks continue there, and no file was deleted.`;
 }
 
 /** A host that has joined again has two nodes of one name. */
@@ -186,12 +182,12 @@ function mentionsOf(snapshot: Snapshot, volume: string, node: string): readonly 
     .list("node")
     .filter((each) => each.unreported !== undefined)
     .map((each) => ({ volume, place: locationOf(each) }));
-  const bound = snapshot
+  const unlisted = snapshot
     .list("node")
-    .filter((each) => isBoundPath(volume) && recordOn(each, volume) !== undefined)
+    .filter((each) => hasVolume(each, volume) === true)
     .map((each) => ({ volume, place: locationOf(each) }));
   const listed = mentionsIn(snapshot).filter((it) => it.volume === volume);
-  const all = [...listed, ...bound, ...unreported];
+  const all = [...listed, ...unlisted, ...unreported];
   const byID = all.filter(({ place }) => place.nodeID === node);
   const named = byID.length > 0 ? byID : all.filter(({ place }) => place.name === node);
   if (named.length > 0) return named;

@@ -1,0 +1,102 @@
+/**
+ * The copies with a task's files that the task would not get, because its service has changed. The mount has another
+ * source, or a constraint has sent a global service to another node. Pure.
+ */
+import { posix } from "node:path";
+import { onceForEach } from "../../base/data/memo.ts";
+import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
+import type { CopyWriter, Node, StoredRecord, Task } from "../../shared/cluster/objects.ts";
+import { isMissing, writerOf } from "../../shared/cluster/volumes/copy-records.ts";
+import {
+  directoriesOn,
+  hasCopy,
+  hasDirectories,
+  hasFiles,
+  isSharedOn,
+  recordedMountsOn,
+} from "../../shared/cluster/volumes/local-volumes.ts";
+import type { Snapshot } from "../store/store.ts";
+import { laterNodeOf } from "./rejoined-hosts.ts";
+import { recordsOn } from "./stored-records.ts";
+import { claimKeyOf, claimKeysOn, spareStateOf } from "./volume-claims.ts";
+import { staysWithVolumes } from "./volume-policy.ts";
+
+export interface FormerCopy {
+  readonly volume: string;
+  readonly node: Node;
+  /** The source that the task has at the same path. */
+  readonly successor: string;
+  /** `unused`: the replica has not started on the successor. `empty`: it has, and found no files. */
+  readonly start: "unused" | "empty";
+}
+
+/** One replica's last start on a copy. */
+interface Start {
+  readonly node: Node;
+  readonly record: StoredRecord;
+  readonly writer: CopyWriter;
+}
+
+/** A replica that has found files in the new source has no former copy. */
+export function formerCopiesOf(snapshot: Snapshot, task: Task): readonly FormerCopy[] {
+  if (task.jobIteration !== undefined || !hasDirectories(task)) return [];
+  const starts = startsAmong(snapshot.list("node")).get(keyOf(writerOf(task))) ?? [];
+  return starts.flatMap((former): FormerCopy | [] => {
+    const { node, record, writer } = former;
+    const { volume } = record;
+    if (!isLeft(snapshot, task, former)) return [];
+    const mounts = recordedMountsOn(snapshot.get("node", task.nodeID ?? "") ?? node, task);
+    const successor = mounts.find(({ name, target }) =>
+      writer.target === undefined ? name === volume : isAtOrBelow(writer.target, target),
+    )?.name;
+    if (successor === undefined) return [];
+    const isOwn = (start: Start) =>
+      start.record.volume === successor &&
+      (task.slot !== undefined || start.node.id === task.nodeID);
+    const own = starts.findLast(isOwn)?.writer;
+    if (own === undefined) return { volume, node, successor, start: "unused" };
+    return (own.emptyTurn ?? 0) > writer.turn ? { volume, node, successor, start: "empty" } : [];
+  });
+}
+
+/** The former copies for which a task that stays must find files in its new source. */
+export function awaitedFormerCopiesOf(snapshot: Snapshot, task: Task): readonly FormerCopy[] {
+  const unused = formerCopiesOf(snapshot, task).filter(({ start }) => start === "unused");
+  return unused.length > 0 && staysWithVolumes(snapshot, task.serviceAnnotations.labels)
+    ? unused
+    : [];
+}
+
+/** Whether the copy has files that no user has given up, and the task would not get them. */
+function isLeft(snapshot: Snapshot, task: Task, { node, record, writer }: Start): boolean {
+  const { volume } = record;
+  if (hasCopy(node, volume) === false || hasFiles(node, volume) === false) return false;
+  const isMounted = directoriesOn(node, task).includes(volume);
+  if (writer.slot !== undefined)
+    return (
+      !isMounted && claimKeysOn(node).has(claimKeyOf({ ...writer, slot: writer.slot, volume }))
+    );
+  if (isSharedOn(node, volume) || spareStateOf(node, volume) !== undefined) return false;
+  if (node.id === task.nodeID) return !isMounted;
+  const { placement } = snapshot.get("service", task.serviceID)?.spec.taskTemplate ?? task.spec;
+  return !meetsExpressions(placement?.constraints, node) && !laterNodeOf(snapshot, node);
+}
+
+function isAtOrBelow(path: string, directory: string): boolean {
+  return !posix.relative(directory, path).startsWith("..");
+}
+
+/** By replica, the oldest first. */
+const startsAmong = onceForEach((nodes: readonly Node[]) => {
+  const starts = nodes.flatMap((node) =>
+    recordsOn(node)
+      .filter((record) => !isMissing(record))
+      .flatMap((record) => record.writers.map((writer): Start => ({ node, record, writer }))),
+  );
+  starts.sort((a, b) => a.writer.turn - b.writer.turn);
+  return Map.groupBy(starts, ({ writer }) => keyOf(writer));
+});
+
+function keyOf({ service, slot }: Pick<CopyWriter, "service" | "slot">): string {
+  return `${service} ${slot}`;
+}
