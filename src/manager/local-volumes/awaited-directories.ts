@@ -13,7 +13,6 @@ import {
   mountedVolumesOf,
 } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store/store.ts";
-import { claimantsIn } from "./volume-claims.ts";
 
 /** The answers must fit into a node's description. Further names follow when the first tasks have their nodes. */
 const NAMES_BYTES_MAX = 4_000;
@@ -53,19 +52,14 @@ export function awaitsLooks(snapshot: Snapshot, task: Task): boolean {
     );
 }
 
-/** The directories that the task's replica or job has never used. */
+/** The directories that no earlier task of its slot or job has had. A user may have filled or emptied them while none ran. */
 function newDirectoriesOf(snapshot: Snapshot, task: Task): readonly string[] {
   const names = followedVolumesOf(task).map(({ name }) => name);
   if (names.length === 0) return names;
-  const isOwn = ({ slot }: Pick<Task, "slot">) =>
-    task.jobIteration !== undefined || slot === task.slot;
-  const claims = claimantsIn(snapshot).get(task.serviceAnnotations.name) ?? [];
-  const used = new Set([
-    ...claims.flatMap(({ claim }) => (isOwn(claim) ? claim.volume : [])),
-    ...snapshot
-      .tasksOfService(task.serviceID)
-      .filter((other) => isOwn(other) && other.status.containerStatus !== undefined)
-      .flatMap(mountedVolumesOf),
-  ]);
-  return names.filter((name) => !used.has(name));
+  const used = snapshot
+    .tasksOfService(task.serviceID)
+    .filter(({ slot }) => task.jobIteration !== undefined || slot === task.slot)
+    .filter(({ status, desiredState }) => status.containerStatus && desiredState !== "remove")
+    .flatMap(mountedVolumesOf);
+  return names.filter((name) => !used.includes(name));
 }
