@@ -74,9 +74,12 @@ function requiredOn(
   const names = directoriesOn(node, task).filter((name) => !task.oneOff?.restores?.includes(name));
   if (names.length === 0) return { volumes: [], files: [], shares: [] };
   const records = [...recordsOn(node).filter(isWorthKeeping), ...lossesOn(snapshot, node)];
-  const successors = awaitedFormerCopiesOf(snapshot, asReplica(task)).map(({ successor }) => successor);
+  const successors = awaitedFormerCopiesOf(snapshot, asReplica(task)).map(
+    ({ successor }) => successor,
+  );
   const files = names.filter(
-    (name) => successors.includes(name) || isAwaited(snapshot, asReplica(task), node, name, records),
+    (name) =>
+      successors.includes(name) || isAwaited(snapshot, asReplica(task), node, name, records),
   );
   return {
     volumes: files.filter((name) => !isBoundPath(name) && !bindsAgainOn(node, task, name)),

@@ -78,8 +78,7 @@ function stateOf(
   if (claims.length === 0) {
     if (leftBy.some(({ place }) => place.isUnknown !== true)) return "diverged";
     const isEmpty = node !== undefined && hasFiles(node, volume) === false;
-    const isGivenUp = recordOn(node, volume)?.loss === "accepted";
-    return isEmpty || isGivenUp || spareStateOf(node, volume) !== undefined ? "spare" : "unknown";
+    return isEmpty || spareStateOf(node, volume) !== undefined ? "spare" : "unknown";
   }
   return node !== undefined && hasCopy(node, volume) === false ? "missing" : "current";
 }

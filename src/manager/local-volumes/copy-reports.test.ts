@@ -18,7 +18,7 @@ import { findNode } from "../store/queries/finders.ts";
 import { copyOn } from "./copies.ts";
 import { forgetCopies, returnToCopy } from "./volume-choices.ts";
 
-const HELD: VolumeWriter = { volume: "data", service: "db", slot: 1, madeAt: 1 };
+const HELD: VolumeWriter = { volume: "data", service: "db", slot: 1 };
 const OTHER_WRITES = "the task lacks a part of its data: volume data has other writes on";
 
 function written(generation: string, turn: number, ...continues: string[]): EncodedRecord {

@@ -7,7 +7,7 @@ import { dismiss, mayBeReplaced } from "./dismissals.ts";
 import { isWorthKeeping } from "./losses.ts";
 import { isOnItsWay } from "./plan-claims.ts";
 import { recordsOn } from "./stored-records.ts";
-import { putClaims } from "./volume-claim-writes.ts";
+import { putClaims, putSpare } from "./volume-claim-writes.ts";
 import {
   claimKeyOf,
   claimsOn,
@@ -19,6 +19,10 @@ import {
 
 /** Each replica gets the directory with its latest files. A task that waits on another node's empty directory is placed anew. */
 export function claimRecordedBinds(tx: Transaction): void {
+  for (const { id, copyRecords = [] } of tx.list("node"))
+    for (const { volume, writers, forgottenTasks } of copyRecords)
+      if (forgottenTasks && writers.every(({ taskID }) => forgottenTasks.includes(taskID)))
+        putSpare(tx, volume, id);
   const starts = tx.list("node").flatMap((node) =>
     recordsOn(node)
       .filter((record) => contentOf(record) === "files" && isWorthKeeping(record))

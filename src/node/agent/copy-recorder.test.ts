@@ -3,6 +3,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "nod
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { setImmediate } from "node:timers/promises";
 import { systemClock } from "../../base/clock.ts";
 import { isTemporary } from "../../base/errors.ts";
 import { silentLogger } from "../../base/logger.ts";
@@ -122,14 +123,15 @@ test("a copy that is missing on its own disk stays deleted while that disk is aw
 });
 
 test("a task waits on a volume that has lost its files, until they are back", async (t) => {
-  const { engine, recorder, lines } = await written(t);
+  const { run, engine, recorder, lines } = await written(t);
   const next = { ...writer("t2"), requiredFiles: ["data"] };
   engine.setFiles("data", false);
   await assert.rejects(recorder.requireFiles(next), isTemporary);
   assert.deepEqual((await recorder.localVolumes()).names.emptyVolumes, ["data"]);
   engine.setFiles("data", true);
   await recorder.requireFiles(next);
-  assert.deepEqual(await lines(), ["t1 files"]);
+  await run(writer("t2"));
+  assert.deepEqual(await lines(), ["t2 files provided"]);
 });
 
 test("a new writer's files are not the lost ones", async (t) => {
@@ -382,7 +384,10 @@ test("a node reads each second only the empty directories for which a task waits
   t.after(() => watch.stop());
   await watch.watch(paths, { awaited: ["/awaited"], written: ["/written"] });
   const readAfter = async (seconds: number) => {
-    for (let left = seconds; left > 0; left--) await clock.advance(1_000);
+    for (let left = seconds; left > 0; left--) {
+      clock.advance(1_000);
+      await setImmediate();
+    }
     return lookInto.mock.calls.at(-1)?.arguments[0];
   };
   assert.deepEqual(await readAfter(1), ["/awaited", "/written"]);

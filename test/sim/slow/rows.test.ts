@@ -47,6 +47,7 @@ const MISTAKES = {
   "an old copy below a disk that is away": `stay replicated ${ON_N2} new-disk:n2 unmount:n2 mount:n2`,
   "an archive in place of a pruned volume": `stay replicated ${ON_N2} tar:n2 drain:n2 prune:n2 activate:n2 untar:n2`,
   "a volume that is moved by hand": `stay replicated ${ON_N2} move-by-hand:n3`,
+  "a move by hand and back": `leave replicated ${ON_N2} move-by-hand:n3 move-by-hand:n2`,
   "a move by hand beside a stray copy": `stay replicated ${ON_N2} stray-copy:n1 move-by-hand:n3`,
   "a stray copy in a drain": `stay replicated ${ON_N2} stray-copy:n3 drain:n2 activate:n2`,
 };

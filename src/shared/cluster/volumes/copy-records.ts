@@ -122,6 +122,8 @@ export function checkedRecord(
   const having = (kind: Content) => ({ ...placed, state: { kind } });
   if (directory.storage === "shared") return having("shared");
   if (placed.directory === undefined) return having("unseen");
+  // Only a user can have filled a deleted copy again, perhaps with newer files from another node.
+  if (directory.hasFiles === true && record.state.kind === "deleted" && !isWritten) return record;
   if (directory.hasFiles === true)
     return content === "none" && !isWritten ? undefined : having("files");
   // A task may empty its own directory, as a queue does. Its successor then lacks nothing.

@@ -9,12 +9,11 @@ export const decodeRecords = onceForEach(
 );
 
 function decodeRecord(encoded: EncodedStoredRecord): StoredRecord {
-  const { isShared, content, isMissing, isDeleted, isReplaced, forgottenTasks, ...rest } = encoded;
+  const { isShared, content, isMissing, isDeleted, isReplaced, ...rest } = encoded;
   const was: Content = isShared ? "shared" : (content ?? "unseen");
   const kind = isReplaced ? "replaced" : isDeleted ? "deleted" : "away";
   const state: RecordState = isMissing ? { kind, was } : { kind: was };
-  const isForgotten = rest.writers.every(({ taskID }) => forgottenTasks?.includes(taskID));
-  return { ...rest, state, ...(forgottenTasks && isForgotten && { loss: "accepted" }) };
+  return { ...rest, state };
 }
 
 export function encodeRecord(record: StoredRecord): EncodedStoredRecord {

@@ -7,19 +7,17 @@ export interface VolumeWriter {
   readonly volume: string;
   readonly service: string;
   readonly slot: number;
-  /** The store's revision in which the replica's task was made. Only leaders of 0.7.0 read it. */
-  readonly madeAt: number;
 }
 
 /** A task that has ended while no manager answered still counts, because it was the last one to write. */
 export function volumeWritersAmong(tasks: readonly Task[]): readonly VolumeWriter[] {
   return tasks.flatMap((task) => {
-    const { slot, madeAt = 0, status, orchestration, serviceAnnotations } = task;
+    const { slot, status, orchestration, serviceAnnotations } = task;
     if (slot === undefined || task.jobIteration !== undefined || !isWanted(task)) return [];
     const hasRun = isTaskStateAtLeast(status.state, "running") && status.state !== "rejected";
     if (!hasRun && orchestration?.isAtHome !== true) return [];
     return followedVolumesOf(task)
       .filter(({ isWritten }) => isWritten)
-      .map(({ name }) => ({ volume: name, service: serviceAnnotations.name, slot, madeAt }));
+      .map(({ name }) => ({ volume: name, service: serviceAnnotations.name, slot }));
   });
 }

@@ -248,16 +248,15 @@ export function decodeDescription(bytes: Uint8Array): NodeDescription {
   return whole<Omit<NodeDescription, "version">>()({ ...description, ...mtu });
 }
 
-export function encodeVolumeWriter({ slot, madeAt, ...names }: VolumeWriter): WireWriter {
-  return create(VolumeWriterSchema, { ...names, slot: BigInt(slot), madeAt: BigInt(madeAt) });
+export function encodeVolumeWriter({ slot, ...names }: VolumeWriter): WireWriter {
+  return create(VolumeWriterSchema, { ...names, slot: BigInt(slot) });
 }
 
-export function decodeVolumeWriter({ volume, service, slot, madeAt }: WireWriter): VolumeWriter {
+export function decodeVolumeWriter({ volume, service, slot }: WireWriter): VolumeWriter {
   return {
     volume: v.parse(text, volume),
     service: v.parse(text, service),
     slot: Number(slot),
-    madeAt: Number(madeAt),
   };
 }
 
