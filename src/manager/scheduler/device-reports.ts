@@ -2,6 +2,7 @@
 
 import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
 import type { Task } from "../../shared/cluster/objects.ts";
+import { asReplica } from "../../shared/cluster/tasks/one-off.ts";
 import { soughtPathsOf } from "../../shared/cluster/volumes/project-mounts.ts";
 import { askedOf, devicePathsOf, wantedDevices } from "../store/queries/wanted-devices.ts";
 import type { Snapshot } from "../store/store.ts";
@@ -25,7 +26,8 @@ export function awaitsDeviceReports(task: Task, snapshot: Snapshot): boolean {
 }
 
 /** A global service's task has its node, and creates its paths there. */
-export function pathsSoughtBy({ slot, serviceAnnotations, spec }: Task): readonly string[] {
+export function pathsSoughtBy(task: Task): readonly string[] {
+  const { slot, serviceAnnotations, spec } = asReplica(task);
   return slot === undefined
     ? []
     : soughtPathsOf(serviceAnnotations.labels, spec.containerSpec.mounts);
