@@ -78,7 +78,7 @@ export function viewOf(output: string, containerID: string): readonly string[] {
     .map((line) =>
       line.startsWith("interface")
         ? line
-        : line.replaceAll(/\b(?:eth|mesh)\d\b/g, (link) => links.get(link) ?? link),
+        : line.replaceAll(/\b(?:eth|ethmesh)\d\b/g, (link) => links.get(link) ?? link),
     );
   return [...new Set(lines.map((line) => line.replaceAll(/\s+/g, " ").trim()))];
 }
