@@ -44,6 +44,8 @@ export async function trackedIn(
   directory: string,
   name = ".",
 ): Promise<readonly string[] | undefined> {
+  if (!existsSync(directory))
+    return (await trackedIn(dirname(directory), basename(directory))) && [];
   // A hook of Git sets GIT_DIR, which would make this directory the top of the repository.
   const { GIT_DIR: _, GIT_WORK_TREE: __, GIT_INDEX_FILE: ___, ...kept } = process.env;
   const args = ["--literal-pathspecs", "ls-files", "-z", "--recurse-submodules", "--", name];

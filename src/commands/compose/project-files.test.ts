@@ -204,6 +204,18 @@ it("each other path is refused with its way out", async () => {
   }
 });
 
+it("a reader of an untracked file in a writable directory gets no stale copy", async () => {
+  write({ "data/app.db": "rows" });
+  const { lost } = await converted(["app ./data:/data", "backup ./data/app.db:/app.db:ro"]);
+  assert.match(lost.join(), /app\.db lies in the writable directory \.\/data/);
+});
+
+it("a directory whose last tracked file is gone is still in its repository", async () => {
+  write({ readme: "a" });
+  track("readme");
+  assert.equal((await converted(["app ./gone/conf:/conf"])).paths[0]?.volume?.isInGit, true);
+});
+
 it("a project sends 1,000 files and 10 MB at most", async () => {
   write(Object.fromEntries(Array.from({ length: 1_000 }, (_, at) => [`many/${at}`, ""])));
   write({ one: "a", large: Buffer.alloc(10 * 2 ** 20) });

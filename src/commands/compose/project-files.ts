@@ -93,7 +93,7 @@ async function readPlaces(
     const { name, source, found } = mount;
     if (places.some((place) => place.source === source)) continue;
     const skipped = mounts.filter(isVolume).flatMap((other) => pathIn(source, other.source) || []);
-    const ofGit = isVolume(mount) && found !== "missing" ? await trackedIn(source) : undefined;
+    const ofGit = isVolume(mount) ? await trackedIn(source) : undefined;
     const tracked = isVolume(mount) ? (ofGit ?? []) : undefined;
     const tree =
       found === "missing"

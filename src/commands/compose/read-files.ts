@@ -19,6 +19,7 @@ export interface ReadFiles {
   readonly files: readonly string[];
   /** The last of `files`, if Compose has added it by default. */
   readonly unnamedOverride: string | undefined;
+  /** A later one counts first. */
   readonly envFiles: readonly string[];
   /** The base of relative paths. */
   readonly directory: string;
@@ -30,15 +31,20 @@ export async function filesOf(
 ): Promise<ReadFiles> {
   const start = options["project-directory"] ?? ".";
   const given = options["env-file"];
-  const named = given.length > 0 ? given : process.env["COMPOSE_ENV_FILES"]?.split(",");
+  const { COMPOSE_ENV_FILES: listed, COMPOSE_DISABLE_ENV_FILE: disabled = "" } = process.env;
+  const named = given.length > 0 ? given : listed ? listed.split(",") : undefined;
   const dotEnvs = (...directories: readonly string[]) =>
-    named ?? [...new Set(directories.map((it) => shown(join(it, ".env"))))].filter(existsSync);
+    named ??
+    [...new Set(directories.map((it) => shown(join(it, ".env"))))].filter(
+      (path) => existsSync(path) && !/^(?:1|t|true)$/i.test(disabled),
+    );
   const chosen = await namedFiles(compose, options, dotEnvs(start).length > 0);
   const [main, unnamedOverride] = chosen.length > 0 ? [] : defaultFiles(resolve(start));
   const files = [...chosen, main ?? [], unnamedOverride ?? []].flat();
   const first = files.find(existsSync);
   const directory = resolve(options["project-directory"] ?? dirname(first ?? "."));
-  return { files, unnamedOverride, envFiles: dotEnvs(start, directory), directory };
+  const envFiles = options.file.length > 0 ? dotEnvs(directory) : dotEnvs(directory, start);
+  return { files, unnamedOverride, envFiles, directory };
 }
 
 /** `.env` can set COMPOSE_FILE too. */

@@ -1,8 +1,10 @@
 /** The scheduler's wait for the nodes' reports on devices. */
 
 import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
-import type { Task } from "../../shared/cluster/objects.ts";
+import type { Mount, Task } from "../../shared/cluster/objects.ts";
+import { isWritable } from "../../shared/cluster/tasks/failover.ts";
 import { asReplica } from "../../shared/cluster/tasks/one-off.ts";
+import { hasEnded, isDeferred, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { soughtPathsOf } from "../../shared/cluster/volumes/project-mounts.ts";
 import { askedOf, devicePathsOf, wantedDevices } from "../store/queries/wanted-devices.ts";
 import type { Snapshot } from "../store/store.ts";
@@ -31,4 +33,20 @@ export function pathsSoughtBy(task: Task): readonly string[] {
   return slot === undefined
     ? []
     : soughtPathsOf(serviceAnnotations.labels, spec.containerSpec.mounts);
+}
+
+/** A writer that may wait for a reader does not count. It goes to the node that has the path by then. */
+export function hasWriter(snapshot: Snapshot, path: string): boolean {
+  const readsWritten = (task: Task) =>
+    pathsSoughtBy(task).some((read) => writersOf(snapshot, read).length > 0);
+  return writersOf(snapshot, path).some((task) => task.nodeID !== undefined || !readsWritten(task));
+}
+
+function writersOf(snapshot: Snapshot, path: string): readonly Task[] {
+  const writes = (mount: Mount) => mount.source === path && isWritable(mount);
+  return snapshot
+    .list("service")
+    .filter(({ spec }) => spec?.taskTemplate?.containerSpec?.mounts?.some(writes))
+    .flatMap(({ id }) => snapshot.tasksOfService(id))
+    .filter((task) => isWanted(task) && !hasEnded(task) && !isDeferred(task));
 }

@@ -21,7 +21,7 @@ import { closedCopyOn } from "../local-volumes/closed-copies.ts";
 import { hasEncryption, whyNotEncrypting } from "../store/queries/encryption.ts";
 import { devicePathsOf } from "../store/queries/wanted-devices.ts";
 import type { Snapshot } from "../store/store.ts";
-import { pathsSoughtBy } from "./device-reports.ts";
+import { hasWriter, pathsSoughtBy } from "./device-reports.ts";
 import { fixedHostPortsOf, type NodeInfo, reservationsOf } from "./node-info.ts";
 import { needsVolumes, type VolumeUses } from "./volume-uses.ts";
 
@@ -176,10 +176,12 @@ const presentDevices: FilterFactory = ({ spec }) => {
   };
 };
 
-/** A path that some node has may hold the data, so no other node creates it. */
+/** A reader creates no path that another node has, or that a writer is about to create. */
 const presentPaths: FilterFactory = (task, snapshot) => {
-  const paths = pathsSoughtBy(task).filter((path) =>
-    snapshot.list("node").some(({ description }) => description?.devices?.[path] === true),
+  const paths = pathsSoughtBy(task).filter(
+    (path) =>
+      snapshot.list("node").some(({ description }) => description?.devices?.[path] === true) ||
+      hasWriter(snapshot, path),
   );
   if (paths.length === 0) return undefined;
   const missing = (node: Node) =>

@@ -231,7 +231,7 @@ function wordsOf(subject: Subject, obstacle: Obstacle, node: Node): Advice & { r
       };
     case "path":
       return {
-        reason: `the path ${obstacle.path} is missing, and another node has it`,
+        reason: `the path ${obstacle.path} is missing, and another node has it or is to write it`,
         fix: "Let the task run on that node, or create the path on this one.",
       };
     case "project-mounts":

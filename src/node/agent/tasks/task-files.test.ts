@@ -16,6 +16,7 @@ import { afterEach, beforeEach, test } from "node:test";
 import { SystemError, UnavailableError } from "../../../base/errors.ts";
 import { silentLogger } from "../../../base/logger.ts";
 import type { ConfigReference, SecretReference } from "../../../shared/cluster/objects.ts";
+import { encodePack, OVER_VOLUME, packSource } from "../../../shared/cluster/tasks/packs.ts";
 import { NO_PAYLOADS } from "../../../shared/protocol/assignment.ts";
 import { FakeNode } from "../testing/fake-node.ts";
 import { makeMesh, makeTask } from "../testing/fakes.ts";
@@ -77,6 +78,46 @@ test("a task reads its secrets and configs where it asked for them, with their m
   assert.equal(readFileSync(conf, "utf8"), "open");
   assert.equal(statSync(conf).mode & 0o7777, 0o640);
   assert.equal(statSync(join(directory, "secrets")).mode & 0o7777, 0o700);
+});
+
+test("a pack is one mount, or one for each file over a volume, and its private files are secrets", async () => {
+  const pack = encodePack([
+    { kind: "directory", path: ".", mode: 0o755 },
+    { kind: "file", path: "key", mode: 0o600, data: Buffer.from("hush") },
+    { kind: "file", path: "run", mode: 0o755, data: Buffer.from("open") },
+  ]);
+  const source = packSource("conf");
+  const mounts = [
+    { type: "bind", source, target: "/whole" },
+    { type: "volume", source: "data", target: "/data" },
+    { type: "bind", source, target: `/data${OVER_VOLUME}` },
+  ] as const;
+  const part = (id: string, name: string) => ({
+    ...secret(id, id),
+    file: { name, uid: "0", gid: "0", mode: 0o444 },
+  });
+  const task = reading([part("s2", `${source}/1`), part("s1", `${source}/0`)]);
+  const files = new TaskFiles({
+    directory: join(directory, "packs"),
+    log: silentLogger,
+    engine: { containerRoot: async () => ({ uid: +me.uid, gid: +me.gid }) },
+    ensureInMemory: async () => {},
+  });
+  const secrets = new Map([
+    ["s1", pack.subarray(0, 9)],
+    ["s2", pack.subarray(9)],
+  ]);
+  files.setPayloads({ ...NO_PAYLOADS, secrets });
+  const host = { nodeID: "n1", hostname: "n1", platform: { architecture: "x86_64", os: "linux" } };
+  assert.deepEqual(await files.provide(task, host), []);
+  const made = await files.withPacks(task, mounts);
+  assert.deepEqual(
+    made.map(({ target }) => target),
+    ["/data", "/whole", "/data/key", "/data/run"],
+  );
+  const run = join(made[1]?.source ?? "", "run");
+  assert.deepEqual([readFileSync(run, "utf8"), statSync(run).mode & 0o777], ["open", 0o755]);
+  assert.deepEqual(await files.secretsOf(task), ["hush"]);
 });
 
 test("with remapped users, owners count from the host's IDs of the container's root", async () => {

@@ -3,7 +3,7 @@
  * comes from managers and is stored nowhere else. The files outlive the daemon and are removed when the task ends, so the
  * Engine refuses to start its container again.
  */
-import { mkdir, open, readdir, readFile, rename, rm, stat } from "node:fs/promises";
+import { mkdir, open, readdir, readFile, rename, rm, stat, writeFile } from "node:fs/promises";
 import { join, posix } from "node:path";
 import { ensureInMemory } from "../../../base/disk/memory-directory.ts";
 import { InvalidParameterError, UnavailableError } from "../../../base/errors.ts";
@@ -12,6 +12,7 @@ import { Serial } from "../../../base/serial.ts";
 import type { FileTarget, Task } from "../../../shared/cluster/objects.ts";
 import {
   decodePack,
+  encodePack,
   packKeyOf,
   packPartOf,
   privateEntriesOf,
@@ -183,13 +184,7 @@ export class TaskFiles {
       const content = contents[index] as Uint8Array;
       await writeOne(join(unfinished, file.entry), file.target, content, root);
     }
-    for (const parts of packsAmong(files).values()) {
-      const owner = ownerOnHost((parts[0] as TaskFile).target, root);
-      await unpack(await readPack(unfinished, parts), unpackedIn(unfinished, parts), {
-        owner,
-        root,
-      });
-    }
+    for (const parts of packsAmong(files).values()) await unpackIn(unfinished, parts, root);
     await rename(unfinished, directory);
   }
 
@@ -246,6 +241,21 @@ function packsAmong(files: readonly TaskFile[]): ReadonlyMap<string, readonly Ta
 async function readPack(directory: string, parts: readonly TaskFile[]) {
   const contents = await Promise.all(parts.map(({ entry }) => readFile(join(directory, entry))));
   return decodePack(Buffer.concat(contents));
+}
+
+/** The parts then keep only the list of the entries and the private files, so that the task needs its memory once. */
+async function unpackIn(directory: string, parts: readonly TaskFile[], root: FileOwner) {
+  const entries = await readPack(directory, parts);
+  const owner = ownerOnHost((parts[0] as TaskFile).target, root);
+  await unpack(entries, unpackedIn(directory, parts), { owner, root });
+  const kept = new Set(privateEntriesOf(entries));
+  const listed = entries.map((it) =>
+    it.kind !== "file" || kept.has(it) ? it : { ...it, data: Buffer.of() },
+  );
+  for (const [at, { entry }] of parts.entries()) {
+    await rm(join(directory, entry));
+    await writeFile(join(directory, entry), at === 0 ? encodePack(listed) : "", { mode: 0o600 });
+  }
 }
 
 function unpackedIn(directory: string, [first]: readonly TaskFile[]): string {

@@ -40,10 +40,10 @@ export function withUnnamedVolumes(spec: ServiceSpec, others: readonly Mount[]):
   };
 }
 
-/** The sources that a Compose service gets from a node that has them. Only if no node has one, its node creates it. */
+/** The read-only sources that a Compose service creates if no node has them. Written ones are placed as volumes are. */
 export function soughtPathsOf(labels: Labels, mounts: readonly Mount[] = []): readonly string[] {
   if (!isComposeService(labels)) return [];
-  return mounts.flatMap(({ source = "", bindOptions }) =>
-    bindOptions?.createMountpoint === true && !source.includes("{{") ? source : [],
+  return mounts.flatMap(({ source = "", readOnly, bindOptions }) =>
+    readOnly && bindOptions?.createMountpoint && !source.includes("{{") ? source : [],
   );
 }

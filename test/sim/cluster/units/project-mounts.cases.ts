@@ -54,6 +54,24 @@ scenario("project mounts: a path is created only if no node has it", SIZE, async
   assert.match(await hostsOf(stage, "new"), /^n\d$/);
 });
 
+scenario("project mounts: a reader joins the writer that creates its path", SIZE, async (stage) => {
+  const { cluster, random, converge } = stage;
+  const mount = {
+    Type: "bind",
+    Source: "/new",
+    Target: "/a",
+    BindOptions: { CreateMountpoint: true },
+  };
+  await converge();
+  for (const { engine } of cluster.nodes) engine.directories.lack("/new");
+  await create(cluster, random, serviceOf("writer", [mount]));
+  await create(cluster, random, serviceOf("reader", [{ ...mount, ReadOnly: true }], 2));
+  const home = await hostsOf(stage, "writer");
+  assert.equal(await hostsOf(stage, "reader"), "");
+  cluster.nodes.find(({ host }) => host.name === home)?.engine.directories.make("/new");
+  assert.equal(await hostsOf(stage, "reader"), `${home},${home}`);
+});
+
 scenario("project mounts: a volume gets its name on the node of its files", SIZE, async (stage) => {
   const { cluster, random, converge } = stage;
   const [n1, n2] = cluster.nodes as [SimNode, SimNode];
