@@ -24,11 +24,7 @@ export function healthcheckOf(
   }
   if (hasCheck(service)) {
     examineCircle(project, key, service);
-    if (isRestarted) {
-      const text =
-        "A task gets connections only after its check has passed, and is replaced when the check fails later";
-      service.note("healthcheck", text);
-    } else {
+    if (!isRestarted) {
       const text =
         "A task that becomes unhealthy is stopped, and this one would not start again. Set restart, or remove the check";
       service.lose("healthcheck", text);

@@ -36,14 +36,16 @@ it("a service stays with its local volume, unless the file says otherwise", () =
   assert.deepEqual(labelsOf(using("a", { labels })), { ...mark, ...labels });
 });
 
-it("services that all have one volume in common need no constraint", () => {
+it("services that share volumes need no constraint", () => {
+  assert.deepEqual(lostOf({ x: using("a"), y: using("b"), z: using("sameAsA b") }), []);
   assert.deepEqual(lostOf({ x: using("a"), y: using("a b"), z: using("sameAsA b") }), []);
   assert.deepEqual(lostOf({ x: using("a nfs"), y: using("b nfs", on("node.role==manager")) }), []);
 });
 
 it("services that may start apart are listed, until they name one node", () => {
   const all = ["x.volumes", "y.volumes", "z.volumes"];
-  assert.deepEqual(lostOf({ x: using("a"), y: using("b"), z: using("sameAsA b") }), all);
+  const z = using("sameAsA b", on("node.role==manager"));
+  assert.deepEqual(lostOf({ x: using("a"), y: using("b"), z }), all);
   assert.deepEqual(
     lostOf({ x: using("a"), y: using("a", on("node.hostname==n1")) }),
     all.slice(0, 2),

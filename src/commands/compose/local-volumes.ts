@@ -74,7 +74,7 @@ function groupsOf(users: readonly User[]): readonly (readonly User[])[] {
   return groups;
 }
 
-/** Tasks are placed one by one, and each follows the volumes that exist by then. */
+/** Tasks are placed one by one, and each follows the first one of its group. */
 function problemOf(group: readonly User[]): string | undefined {
   const globals = group.filter(({ service }) => isGlobal(service));
   if (globals.length === group.length) return undefined;
@@ -84,8 +84,7 @@ function problemOf(group: readonly User[]): string | undefined {
   const names = group.map(({ key }) => key).join(", ");
   const fix = `Give ${names} ${CONSTRAINT}, or use a volume that all nodes share, as with NFS`;
   if (globals.length > 0) return `A global service gets another volume on each node. ${fix}`;
-  const common = group.map(({ volumes }) => volumes).reduce((a, b) => a.intersection(b));
-  if (isAlike && common.size > 0) return undefined;
+  if (isAlike) return undefined;
   return `The services may start on different nodes, and then share no files. ${fix}`;
 }
 

@@ -19,6 +19,7 @@ import {
 import { isComposeService, replacesUnnamed } from "../../shared/cluster/volumes/project-mounts.ts";
 import type { Snapshot } from "../store/store.ts";
 import { type Copy, copiesOf, isUnusable } from "./copies.ts";
+import { linkedVolumesOf } from "./linked-volumes.ts";
 import {
   claimKeyOf,
   claimKeysOn,
@@ -77,6 +78,7 @@ export function rankedNodes(
     isWritten,
     copies: new Map(copiesOf(snapshot, name).map((copy) => [copy.node, copy])),
   }));
+  const linked = linkedVolumesOf(snapshot, task);
   const candidates = nodes.map((node) => {
     const reasons = volumes.flatMap(({ name, isWritten, copies }) => {
       const users = [
@@ -95,6 +97,9 @@ export function rankedNodes(
         }),
       ];
     });
+    const isUsed = (name: string) =>
+      usersAmong(snapshot.tasksOfNode(node.id)).has(name) || Boolean(newUsers?.of(node, name)[0]);
+    if (linked.some(isUsed)) reasons.push("no data");
     const counts = REASONS.map((reason) => reasons.filter((it) => it === reason).length);
     return {
       node,

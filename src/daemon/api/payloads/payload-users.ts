@@ -17,9 +17,11 @@ import {
 } from "../../../manager/store/queries/payload-versions.ts";
 import { tlsUsersOf } from "../../../manager/store/queries/route-certificates.ts";
 import { servicesProtectedBy } from "../../../manager/store/queries/route-users.ts";
+import { isProjectPart } from "../../../manager/store/records/releases.ts";
 import type { Snapshot, Store, Transaction } from "../../../manager/store/store.ts";
 import {
   type ContainerSpec,
+  type FileTarget,
   type Payload,
   type PayloadKind,
   type Service,
@@ -106,7 +108,7 @@ export function replacementWarnings(
   return PAYLOAD_KINDS.flatMap((kind) => {
     const old = oldVersionsIn(snapshot, kind, before.spec.taskTemplate.containerSpec);
     const had = referencedIDs(before.spec.taskTemplate.containerSpec, kind);
-    const mounted = referencedIDs(spec.taskTemplate.containerSpec, kind)
+    const mounted = referencedIDs(withoutPacks(spec.taskTemplate.containerSpec), kind)
       .flatMap((id) => (had.includes(id) ? [] : (snapshot.get(kind, id) ?? [])))
       .filter((payload) => old.some((each) => payloadName(each) === payload.spec.name));
     const replaced =
@@ -116,6 +118,12 @@ export function replacementWarnings(
       ...leftBehindWarnings(snapshot, spec, kind, name),
     ]);
   });
+}
+
+/** A user knows a project's directory, but not the parts of its pack. */
+function withoutPacks({ secrets = [], configs = [], ...container }: ContainerSpec): ContainerSpec {
+  const isOwn = (reference: { readonly file?: FileTarget }) => !isProjectPart(reference);
+  return { ...container, secrets: secrets.filter(isOwn), configs: configs.filter(isOwn) };
 }
 
 /** A label names a secret without its version. New content is a new object, which is younger than the service's last write. */

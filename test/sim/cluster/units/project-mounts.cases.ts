@@ -39,6 +39,17 @@ scenario("project mounts: new replicas share the volume", SIZE, async (stage) =>
   assert.match(await hostsOf(stage, "wiki"), /^(n\d),\1,\1$/);
 });
 
+scenario("project mounts: services with a chain of volumes share a node", SIZE, async (stage) => {
+  const { cluster, random, converge } = stage;
+  const using = (...names: readonly string[]) =>
+    names.map((Source) => ({ Type: "volume", Source, Target: `/${Source}` }));
+  await converge();
+  await create(cluster, random, serviceOf("both", using("a", "b"), 0));
+  await create(cluster, random, serviceOf("left", using("a")));
+  await create(cluster, random, serviceOf("right", using("b")));
+  assert.equal(await hostsOf(stage, "right"), await hostsOf(stage, "left"));
+});
+
 scenario("project mounts: a path is created only if no node has it", SIZE, async (stage) => {
   const { cluster, random, converge } = stage;
   const bind = (Source: string) => [
