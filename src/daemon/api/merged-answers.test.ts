@@ -121,6 +121,20 @@ it("answers a ping with the last known API version while the Engine is stopped",
   }
 });
 
+it("sends the cluster's events to a client that has connected before a promotion", async () => {
+  api.engine.answers.set("GET /events", [200]);
+  api.backend.part = "worker";
+  const events = await follow("/events");
+  api.backend.part = "manager";
+  let count = 0;
+  const writes = setInterval(() => {
+    const service = makeService({ id: `s${++count}`, name: `web${count}` });
+    void api.backend.store.update((tx) => tx.put("service", service));
+  }, 50);
+  await events.next('"Action":"create"').finally(() => clearInterval(writes));
+  events.end();
+});
+
 it("sends events at once, and ends with the server", async () => {
   // An Engine that has nothing to tell, and does not end.
   api.engine.answers.set("GET /events", [200]);

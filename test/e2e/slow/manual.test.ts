@@ -278,6 +278,8 @@ describe("the manual", { skip }, () => {
     const ids = async (...list: string[]) =>
       (await manager.engineOk(list)).split("\n").filter(Boolean);
     for (const id of await ids("ps", "-aq")) await manager.engine(["rm", "--force", id]);
+    // The node removes its tasks' containers at the same time.
+    await until(async () => (await ids("ps", "-aq")).length === 0, { what: "their end", ...WAIT });
     for (const name of await ids("volume", "ls", "-q"))
       await manager.engineOk(["volume", "rm", name]);
     await swarm.docker("swarm", "init", "--advertise-addr", manager.ip);
