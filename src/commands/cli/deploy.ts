@@ -100,6 +100,7 @@ export const deployCommand: Command = {
       const { name: stack, built } = source.stack;
       const get = (path: string) => askDaemon(options.host, path);
       const checking = await withPlannedData(source, { ask: get });
+      if (source.writes.loginWarning) warn(`${plainText(source.writes.loginWarning)}\n`);
       const ask = (path: string, json: PlanRequest) =>
         askAboutReleases(options.host, `${pathOf(stack)}/${path}`, json);
       // A wrong file is refused before the build, which can take minutes.

@@ -13,7 +13,6 @@ async function stage(t: TestContext) {
     socketPath,
     daemonSocketPath,
     heldBack: writes,
-    needsLogin: (name) => name !== "built",
   });
   t.after(async () => {
     await proxy[Symbol.asyncDispose]();
@@ -49,12 +48,25 @@ it("a rehearsal shows the CLI no network, so that it sends those that exist too"
   assert.deepEqual((await send("GET", "/v1.41/networks?filters=x")).json, []);
 });
 
-it("the cluster gets no empty login, and none for a built image", async (t) => {
-  const { send, writes } = await stage(t);
-  const login = { username: "ada", password: "x" };
-  await send("POST", "/services/create", { Name: "password" }, login);
-  await send("POST", "/services/create", { Name: "token" }, { identitytoken: "x" });
-  await send("POST", "/services/create", { Name: "empty" }, { serveraddress: "registry.test" });
-  await send("POST", "/services/create", { Name: "built" }, login);
-  assert.deepEqual(Object.keys(writes.logins), ["password", "token"]);
-});
+const ADA = { username: "ada", password: "x" };
+
+for (const [what, image, login, [anonymous, withLogin], stored, logins] of [
+  ["a public image gets no login, and loses a stored one", "nginx", ADA, [200, 401], "", 0],
+  ["a private image gets the login", "lan:5000/app:1", ADA, [401, 200], "login", 1],
+  ["a token counts as a login", "lan/app", { identitytoken: "x" }, [403, 200], "login", 1],
+  ["a refused login replaces no stored one", "lan/app", ADA, [401, 401], undefined, 1],
+  ["an empty login is never sent", "lan/app", { serveraddress: "lan" }, [401, 200], undefined, 0],
+  ["a build gets no login", "weft.invalid/shop/web:1", ADA, [404, 404], "", 1],
+] as const) {
+  it(what, async (t) => {
+    const { daemon, send, writes } = await stage(t);
+    const path = `/v1.41/distribution/${image === "nginx" ? "nginx:latest" : image}/json`;
+    const sent = () => daemon.seen.filter(({ headers }) => "x-registry-auth" in headers).length;
+    t.mock.method(daemon.answers, "get", () => [sent() > 0 ? withLogin : anonymous, "{}"]);
+    await send("GET", path, undefined, login);
+    const Labels = { "com.docker.stack.image": image };
+    await send("POST", "/services/create", { Name: "web", Labels }, login);
+    const header = Buffer.from(JSON.stringify(login)).toString("base64url");
+    assert.deepEqual([writes.logins["web"], sent()], [stored && header, logins]);
+  });
+}

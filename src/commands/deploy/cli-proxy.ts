@@ -3,15 +3,19 @@ import { once } from "node:events";
 import type { IncomingHttpHeaders, IncomingMessage, Server, ServerResponse } from "node:http";
 import { buffer, json } from "node:stream/consumers";
 import { pipeline } from "node:stream/promises";
-import { type Json, listOf, recordOf } from "../../base/data/decode.ts";
+import { type Json, listOf, recordOf, stringOf } from "../../base/data/decode.ts";
 import { InvalidParameterError, messageOf, UnavailableError } from "../../base/errors.ts";
 import { newID } from "../../base/ids.ts";
 import { createServer, request } from "../../base/net/node-http.ts";
+import { isBuildName } from "../../shared/cluster/build-names.ts";
+import { isSameImage } from "../../shared/cluster/image-names.ts";
 
 /** The bodies of the creations and updates, by the first part of their path. */
 export interface Writes extends Readonly<Record<Kind, Json[]>> {
-  /** By the service's name, the registry login that the CLI has sent with it. */
+  /** By the service's name, the registry login that its image needs. It is empty for an image that needs none. */
   readonly logins: Record<string, string>;
+  /** Why a service may lack the login that it needs. */
+  readonly loginWarning?: string;
 }
 
 type Kind = "networks" | "secrets" | "configs" | "services";
@@ -21,21 +25,24 @@ export interface CliProxyInit {
   readonly daemonSocketPath: string;
   /** Gets the writes instead of the daemon. */
   readonly heldBack: Writes;
-  /** Whether the nodes may have to pull this service's image. */
-  readonly needsLogin: (service: string) => boolean;
 }
 
+/** By the image's name, the login with which its registry has answered. It is empty if the registry has asked for none. */
+type Logins = Map<string, string>;
+
 const PATH = /^(?:\/v[\d.]+)?\/(networks|secrets|configs|services)(\/[^?]*)?(?:\?|$)/;
+const LOOKUP = /^(?:\/v[\d.]+)?\/distribution\/([^?]+)\/json(?:\?|$)/;
 const LOGIN_HEADER = "x-registry-auth";
 const CREDENTIALS = ["password", "auth", "identitytoken", "registrytoken"];
 /** A login can be a long token. The daemon has the same limit. */
 const HEADER_BYTES_MAX = 1024 * 1024;
 
 export async function startCliProxy(init: CliProxyInit): Promise<Server> {
+  const logins: Logins = new Map();
   const server = createServer(
     { maxHeaderSize: HEADER_BYTES_MAX, keepAliveTimeout: 0 },
     (incoming, response) => {
-      answer(init, incoming, response).catch((error: unknown) => {
+      answer(init, logins, incoming, response).catch((error: unknown) => {
         if (response.headersSent) response.destroy();
         else reply(response, 503, { message: messageOf(error) });
       });
@@ -47,6 +54,7 @@ export async function startCliProxy(init: CliProxyInit): Promise<Server> {
 
 async function answer(
   init: CliProxyInit,
+  logins: Logins,
   incoming: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
@@ -55,27 +63,22 @@ async function answer(
   const [, name, rest] = PATH.exec(url) ?? [];
   const kind = name as Kind | undefined;
   const held = kind && init.heldBack[kind];
-  const { [LOGIN_HEADER]: login, ...others } = incoming.headers;
   if (method !== "GET" && method !== "HEAD") {
     if (held === undefined || method !== "POST")
       throw new InvalidParameterError(`a check cannot try ${method} ${url}`);
     const written = recordOf(JSON.parse(body.toString()));
-    const service = String(written["Name"]);
     held.push(written);
-    // The CLI sends an empty login where the user has none. That would replace the one that a colleague has stored.
-    if (kind === "services" && hasCredentials(login) && init.needsLogin(service))
-      init.heldBack.logins[service] = String(login);
+    const login = kind === "services" ? loginOf(written, logins) : undefined;
+    if (login !== undefined) init.heldBack.logins[String(written["Name"])] = login;
     const id = newID<string>();
     return reply(response, rest === "/create" ? 201 : 200, { ID: id, Id: id });
   }
   // The CLI skips a network that exists, and the plan has to compare it with the file.
   if (kind === "networks" && rest === undefined) return reply(response, 200, []);
-  const passed = await pass(
-    init,
-    incoming,
-    hasCredentials(login) ? incoming.headers : others,
-    body,
-  );
+  const image = LOOKUP.exec(url)?.[1];
+  const passed = await (image === undefined
+    ? pass(init, incoming, incoming.headers, body)
+    : lookUp(init, incoming, (login) => logins.set(decodeURIComponent(image), login)));
   const isPayloadList = (kind === "secrets" || kind === "configs") && rest === undefined;
   if (held !== undefined && isPayloadList && passed.statusCode === 200) {
     // The CLI looks for the IDs of those that it has just created.
@@ -85,11 +88,35 @@ async function answer(
   await pipeline(passed, response.writeHead(passed.statusCode ?? 500, passed.headers));
 }
 
+/** Asks without the login first. A personal token can often write too, and each node with a task would get it. */
+async function lookUp(
+  init: CliProxyInit,
+  incoming: IncomingMessage,
+  onFound: (login: string) => void,
+): Promise<IncomingMessage> {
+  const { [LOGIN_HEADER]: login, ...others } = incoming.headers;
+  const anonymous = await pass(init, incoming, others);
+  if (anonymous.statusCode === 200) onFound("");
+  if (anonymous.statusCode === 200 || !hasCredentials(login)) return anonymous;
+  anonymous.resume();
+  const withLogin = await pass(init, incoming, incoming.headers);
+  if (withLogin.statusCode === 200) onFound(String(login));
+  return withLogin;
+}
+
+/** Undefined if the registry has not answered. The service then keeps its login, which may be a colleague's. */
+function loginOf({ Labels }: Json, logins: Logins): string | undefined {
+  // The spec's own image has the digest by now.
+  const image = stringOf(recordOf(Labels)["com.docker.stack.image"]) ?? "";
+  if (isBuildName(image)) return "";
+  return [...logins].find(([name]) => isSameImage(name, image))?.[1];
+}
+
 function pass(
   { daemonSocketPath: socketPath }: CliProxyInit,
   { method, url: path }: IncomingMessage,
   headers: IncomingHttpHeaders,
-  body: Buffer,
+  body?: Buffer,
 ): Promise<IncomingMessage> {
   return new Promise((resolve, reject) => {
     request({ socketPath, method, path, headers }, resolve)

@@ -38,10 +38,28 @@ const FIRST_CLI_WITH_DETACH = 26;
 /** The CLI's warning is false here: the manager pins the image that it has, and `weft why` names a missing one. */
 const DIGEST_WARNING =
   /^image \S+ could not be accessed on a registry[^]*?versions of the image\.\n*/gm;
+/** The CLI's error for a credential helper that is missing or fails. */
+const HELPER_ERROR = /error getting credentials.*/;
 
-export async function rehearse(
-  { name, files, input, built }: Stack,
+/** A broken credential helper stops the CLI at the first image. Public images and builds need no login. */
+export async function rehearse(stack: Stack, workplace: Workplace): Promise<CliRun> {
+  const first = await run(stack, workplace, ["--with-registry-auth"]);
+  const error = first.hasFailed ? HELPER_ERROR.exec(first.messages)?.[0] : undefined;
+  if (error === undefined) return first;
+  const second = await run(stack, workplace, []);
+  const { services, logins } = second.writes;
+  const unknown = services
+    .map(({ Name }) => String(Name))
+    .filter((name) => !Object.hasOwn(logins, name));
+  if (unknown.length === 0) return second;
+  const loginWarning = `Warning: Docker cannot read your registry logins, which ${unknown.toSorted().join(", ")} may need: ${error}`;
+  return { ...second, writes: { ...second.writes, loginWarning } };
+}
+
+async function run(
+  { name, files, input }: Stack,
   { environment, directory, signal }: Workplace,
+  flags: readonly string[],
 ): Promise<CliRun> {
   const writes: Writes = { networks: [], secrets: [], configs: [], services: [], logins: {} };
   const socketPath = join(directory, "cli.sock");
@@ -49,14 +67,13 @@ export async function rehearse(
     socketPath,
     daemonSocketPath: (environment["DOCKER_HOST"] ?? "").slice("unix://".length),
     heldBack: writes,
-    needsLogin: (service) => !built.has(service),
   });
   let hasReadFiles = false;
   proxy.on("request", ({ url = "" }) => {
     hasReadFiles ||= url.endsWith("/info");
   });
   const args = [
-    ...["stack", "deploy", "--with-registry-auth"],
+    ...["stack", "deploy", ...flags],
     ...((await dockerCliVersion(environment)) >= FIRST_CLI_WITH_DETACH ? ["--detach=true"] : []),
     ...files.map((file) => `--compose-file=${file}`),
     ...["--", name],

@@ -167,6 +167,26 @@ export function deployCases(swarmOf: () => Swarm): void {
       await follower.end();
     });
 
+    it("gives no service the build of another stack, and needs no credential helper", async () => {
+      await laptop.write("shared-name/Dockerfile", "FROM busybox\nCOPY version /\n");
+      await laptop.write(
+        "shared-name/compose.yaml",
+        "services: { app: { build: ., image: app, init: true, command: sleep 1000, restart: always, deploy: { update_config: { monitor: 1s } } } }",
+      );
+      const inProject = (commands: string) => succeeds(`cd ../shared-name; ${commands}`);
+      await inProject("echo released > version; weft deploy --stack prod");
+      await inProject("echo untested > version; weft deploy --stack staging");
+      await inProject("docker service update --quiet --force prod_app");
+      assert.equal(await inProject("docker exec prod_app cat /version"), "released\n");
+      const broken = `cp -a ~/.docker ~/broken; export DOCKER_CONFIG=~/broken
+echo '{"credsStore":"gone","currentContext":"n1"}' > ~/broken/config.json`;
+      assert.match(
+        await inProject(`${broken}; weft deploy --stack third --dry-run`),
+        /third_app +create/,
+      );
+      await swarm.remove("prod_app", "staging_app");
+    });
+
     it("fails with the verdict on a broken version", async () => {
       const { code, stdout } = await run(
         "printf '#!/bin/sh\\necho no database; exit 3\\n' > work; weft deploy",

@@ -38,6 +38,10 @@ export class ImageLookups {
     this.#lookups = [...this.#lookups, lookup].slice(-LOOKUPS_MAX);
   }
 
+  drop(name: string): void {
+    this.#lookups = this.#lookups.filter((each) => !isSameImage(each.name, name));
+  }
+
   /** Each lookup counts for one write. */
   take(name: string): Lookup | undefined {
     const since = this.#clock.monotonic() - LOOKUP_MS_MAX;

@@ -105,8 +105,8 @@ export async function choiceOfDeploy(
 ): Promise<ImageChoice> {
   const { context, signal } = call;
   const [name = "", digest] = spec.taskTemplate.containerSpec.image.split("@");
-  // No write follows the CLI's lookup. It must not count for somebody's `docker service scale`.
-  context.lookups.take(name);
+  // No write follows the CLI's lookups, with and without a login. They must not count for somebody's `docker service scale`.
+  context.lookups.drop(name);
   if (digest !== undefined) return undefined;
   if (isBuildName(name)) return await findBuild(call, stored, spec);
   const path = `/images/${encodeURIComponent(imageByName(name))}/json`;

@@ -12,7 +12,7 @@ export interface PlanRequest {
   readonly Prune: boolean;
   /** The services that the files have in a profile. `Prune` spares those that `Services` lacks. */
   readonly Inactive?: readonly string[];
-  /** By the service's name, the header X-Registry-Auth. A service without one keeps its stored login. */
+  /** By the service's name, the header X-Registry-Auth. An empty one removes the stored login, and an absent one keeps it. */
   readonly Logins?: Readonly<Record<string, string>>;
   /** Their paths from the first file's directory. */
   readonly Files?: readonly string[];

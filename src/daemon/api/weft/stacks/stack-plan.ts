@@ -3,6 +3,7 @@ import { defined } from "../../../../base/data/defined.ts";
 import { InvalidParameterError } from "../../../../base/errors.ts";
 import { servicesOfStack } from "../../../../manager/releases/running-release.ts";
 import { runsAtWrite } from "../../../../manager/releases/staying.ts";
+import { findService } from "../../../../manager/store/queries/finders.ts";
 import {
   isCurrent,
   PAYLOAD_KINDS,
@@ -89,6 +90,7 @@ export function planDeploy(tx: Transaction, deploy: Deploy): Plan {
       : [
           ...writeEach(tx, stored, specs, (spec, service) => {
             services.push(writeService(tx, deploy, spec, service));
+            if (deploy.logins[spec.name] === "") removeLogin(tx, spec.name);
           }),
           ...sharedMountRefusals(specs, left),
         ];
@@ -103,6 +105,11 @@ export function planDeploy(tx: Transaction, deploy: Deploy): Plan {
     answer: { Services, Refusals, Others, Warnings: [...new Set(Warnings)] },
     written: { stack, origin, choices, earlier, names, changes, now },
   };
+}
+
+function removeLogin(tx: Transaction, name: string): void {
+  const { registryAuth, ...service } = findService(tx, name);
+  if (registryAuth !== undefined) tx.put("service", service);
 }
 
 function fateOf({ inactive, prunes }: Deploy, { spec }: Service): PlannedService["Action"] {
@@ -144,7 +151,9 @@ function writeService(
   if (stackOf(spec) !== stack) throw new InvalidParameterError(`it lacks the label of ${stack}`);
   const image = images.get(Name);
   const foundImage = typeof image === "object" ? image : undefined;
-  const login = defined({ registryAuth: Object.hasOwn(logins, Name) ? logins[Name] : undefined });
+  const login = defined({
+    registryAuth: (Object.hasOwn(logins, Name) && logins[Name]) || undefined,
+  });
   if (stored === undefined) {
     checkNewSpec(spec);
     refuseIgnoredRestrictions(spec, tx.list("node"));

@@ -197,6 +197,31 @@ it("no answer shows a release's secrets, variables or logins", async () => {
   assert.equal((await api.refusal(`/secrets/${record?.id}`))[0], 404);
 });
 
+it("a deploy keeps a stored login, unless the image needs none", async () => {
+  const Services = [service("web")];
+  await deploy({ Services, Logins: { shop_web: "bG9naW4" } });
+  await deploy({ Services });
+  assert.equal(stored("web").registryAuth, "bG9naW4");
+  const { IsNew } = await deploy({ Services, Logins: { shop_web: "" } });
+  assert.deepEqual([stored("web").registryAuth, IsNew], [undefined, false]);
+});
+
+it("only a changed build gives a service its new name, and a missing one is refused", async () => {
+  const nameOf = (tag: string) => `weft.invalid/shop/web:${tag}`;
+  const request = (tag: string, layer?: string) => {
+    const image = JSON.stringify({ Id: `sha256:${tag.repeat(64)}`, RootFS: { Layers: [layer] } });
+    const path = `GET /images/${encodeURIComponent(nameOf(tag))}/json`;
+    if (layer !== undefined) api.engine.answers.set(path, [200, image]);
+    return { Services: [service("web", { container: { Image: nameOf(tag) } })] };
+  };
+  const image = () => stored("web").spec.taskTemplate.containerSpec.image;
+  await deploy(request("1", "first"));
+  assert.deepEqual(await plan(request("2")), ["shop_web keep"]);
+  await assert.rejects(deploy(request("2")), /lacks the build/);
+  assert.deepEqual([(await deploy(request("2", "first"))).IsNew, image()], [false, nameOf("1")]);
+  assert.deepEqual([(await deploy(request("3", "second"))).IsNew, image()], [true, nameOf("3")]);
+});
+
 it("other files than last time need the stack's name", async () => {
   const apps = { Services: [service("web")], Files: ["apps.yml"], Prune: true };
   await create(service("db"));
