@@ -63,6 +63,8 @@ type Options = OptionValues<typeof OPTIONS>;
 
 /** The command fails if Docker's CLI needs longer for its version. */
 const VERSION_MS_MAX = 60_000;
+/** A pull is ended after this time. */
+const PULL_MS_MAX = 60 * 60_000;
 
 export const deployCommand: Command = {
   summary: "Build and deploy a Compose project or stack file, and wait for it",
@@ -110,7 +112,12 @@ export const deployCommand: Command = {
         return EXIT.well;
       }
       if (source.build !== undefined) await buildImages(source.build, options, workplace);
-      const final = await withPlannedData(source, { ask: get, pull: { workplace, warn } });
+      const image = (Image: string, Login: string) =>
+        askDaemon(options.host, "/weft/images/pull", "POST", {
+          json: { Image, Login },
+          timeoutMs: PULL_MS_MAX,
+        });
+      const final = await withPlannedData(source, { ask: get, pull: { image, warn } });
       const request = await requestOf(options, final);
       const committed = await ending.commit(stack, () => ask("releases", request));
       printPlan(final, committed);

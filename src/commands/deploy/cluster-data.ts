@@ -1,16 +1,12 @@
 /** Asks the cluster for the facts that `planData` needs, and applies its plan to a deploy. */
 import { listOf, recordOf } from "../../base/data/decode.ts";
-import { NotFoundError } from "../../base/errors.ts";
-import { runProgram } from "../../base/process/program.ts";
+import { messageOf, NotFoundError } from "../../base/errors.ts";
 import { plainText } from "../../base/text/plain-text.ts";
 import type { VolumesAnswer } from "../../daemon/api/weft/volumes/volumes-answer.ts";
 import { type ClusterData, planData } from "./data-plan.ts";
-import type { Workplace } from "./stack-deploy.ts";
 import type { Source } from "./stack-source.ts";
 import { imageIn } from "./written-services.ts";
 
-/** A pull is ended after this time. */
-const PULL_MS_MAX = 60 * 60_000;
 const NOT_PULLED = "  An image that is not built or pulled yet may add a volume for each VOLUME.";
 
 export interface ClusterDataInit {
@@ -18,7 +14,10 @@ export interface ClusterDataInit {
   readonly ask: (path: string) => Promise<unknown>;
   /** With it, the manager's Engine pulls the images that it lacks. Only an image shows its `VOLUME`. */
   readonly pull?:
-    | { readonly workplace: Workplace; readonly warn: (text: string) => void }
+    | {
+        readonly image: (name: string, login: string) => Promise<unknown>;
+        readonly warn: (text: string) => void;
+      }
     | undefined;
 }
 
@@ -48,10 +47,14 @@ async function readClusterData(
   const { ask } = init;
   const filters = JSON.stringify({ label: [`com.docker.stack.namespace=${stack.name}`] });
   const images = [...new Set(writes.services.map(imageIn))];
+  const loginOf = (image: string) =>
+    writes.logins[String(writes.services.find((spec) => imageIn(spec) === image)?.["Name"])] ?? "";
   const [stored, { Volumes }, found] = await Promise.all([
     ask(`/services?filters=${encodeURIComponent(filters)}`),
     ask("/weft/volumes") as Promise<VolumesAnswer>,
-    Promise.all(images.map(async (image) => ({ image, paths: await volumesOf(image, init) }))),
+    Promise.all(
+      images.map(async (image) => ({ image, paths: await volumesOf(image, loginOf(image), init) })),
+    ),
   ]);
   return {
     stored: listOf(stored).map((service) => recordOf(recordOf(service)["Spec"])),
@@ -63,6 +66,7 @@ async function readClusterData(
 /** Undefined if the manager's Engine does not get the image. */
 async function volumesOf(
   image: string,
+  login: string,
   { ask, pull }: ClusterDataInit,
 ): Promise<readonly string[] | undefined> {
   const inspect = () =>
@@ -79,14 +83,12 @@ async function volumesOf(
   let reason = "no registry has answered for it";
   if (digest !== undefined) {
     pull.warn(`Pulling ${name}\n`);
-    const { environment, signal } = pull.workplace;
-    const { status, stderr } = await runProgram("docker", ["pull", "--quiet", "--", image], {
-      environment,
-      signal,
-      deadlineMs: PULL_MS_MAX,
-    });
-    if (status === 0) return await inspect();
-    reason = plainText(stderr.trim());
+    try {
+      await pull.image(image, login);
+      return await inspect();
+    } catch (error) {
+      reason = plainText(messageOf(error));
+    }
   }
   pull.warn(
     `Warning: the manager lacks the image ${name}, so a VOLUME in it gets no name until a later deploy: ${reason}\n`,

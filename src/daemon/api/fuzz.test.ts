@@ -111,6 +111,7 @@ const BODIES: Readonly<Record<string, unknown>> = {
   },
   "/weft/stacks/:name/rollback/plan": { Number: 1 },
   "/weft/stacks/:name/rollback": { Number: 1, User: "ada@laptop" },
+  "/weft/images/pull": { Image: "nginx", Login: "bG9naW4" },
   "/secrets/create": PAYLOAD,
   "/configs/create": PAYLOAD,
   "/secrets/:id/update": PAYLOAD,

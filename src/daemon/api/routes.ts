@@ -80,6 +80,7 @@ import {
 import { listReleases } from "./weft/stacks/release-list.ts";
 import { getStackAddresses } from "./weft/stacks/stack-addresses.ts";
 import { attachImages, postRelease, postStackPlan } from "./weft/stacks/stack-deploys.ts";
+import { postImagePull } from "./weft/stacks/stack-pulls.ts";
 import { postRollback, postRollbackPlan } from "./weft/stacks/stack-rollbacks.ts";
 import { tracePacket } from "./weft/trace/trace.ts";
 import { getVolumePolicy, postVolumePolicy } from "./weft/volumes/policy.ts";
@@ -269,6 +270,7 @@ export const API_ROUTES: readonly ApiRoute[] = [
     postRollback,
     "commits an earlier good release of a stack again, as a new one",
   ),
+  weft("POST", "/weft/images/pull", postImagePull, "pulls an image to this manager, for a deploy"),
   weft("GET", "/weft/stacks/:name/releases", listReleases, "lists the kept releases of a stack"),
   weft(
     "GET",

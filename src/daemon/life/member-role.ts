@@ -328,6 +328,11 @@ export class MemberRole implements Startable {
     await this.renewer.renew(role);
   }
 
+  pullImage(image: string, registryAuth: string | undefined, signal: AbortSignal): Promise<void> {
+    const onAdded = () => this.images.notePull(image);
+    return this.#components.engine.ensureImage(image, { registryAuth, signal, onAdded });
+  }
+
   /** Stops the components. Containers, kernel state and keeper stay as they are. */
   async stop(): Promise<void> {
     this.#stopped = true;

@@ -1,4 +1,4 @@
-/** Tells nodes which images the cluster needs, without the names of images that they do not run. */
+/** The images that the cluster needs, as hashes. A node must not learn the names of images that it does not run. */
 import { createHash } from "node:crypto";
 import { isBuildName } from "../cluster/build-names.ts";
 import { parseImageReference, repositoryOf } from "../cluster/image-names.ts";

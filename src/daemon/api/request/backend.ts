@@ -229,6 +229,8 @@ export interface MemberBackend {
   };
   readonly floating: FloatingAccess;
   gossip(): GossipReport;
+  /** Pulls an image for a release that is about to be committed. */
+  pullImage(image: string, registryAuth: string | undefined, signal: AbortSignal): Promise<void>;
 }
 
 export interface NodeBackend {

@@ -202,6 +202,7 @@ export class FakeBackend implements NodeBackend {
       },
       floating: { list: () => [], waitForDaemons: async () => {}, move: async () => false },
       gossip: () => GOSSIP,
+      pullImage: (image, login) => this.#record(`pull ${image} with ${login}`),
     };
   }
 

@@ -77,6 +77,17 @@ test("a node removes only what it has pulled for a release, also after a restart
   assert.deepEqual(names(), [users, ofService]);
 });
 
+test("an image that a deploy has pulled before its commit goes with that release", async (t) => {
+  const { follow, pull, names } = node(t, pulled("1"));
+  await follow([]);
+  await pull(pulled("1"));
+  await follow([]);
+  await follow([pulled("1")]);
+  assert.deepEqual(names(), [pulled("1")]);
+  await follow([]);
+  assert.deepEqual(names(), []);
+});
+
 test("an image goes when its last container has gone", async (t) => {
   const { store, follow, pass, names } = node(t, FIRST);
   await follow([FIRST]);

@@ -1,6 +1,6 @@
 /**
  * Removes the images that this node has built or pulled for releases, when nothing needs them. The Engine does not record
- * who has pulled an image, so a file does.
+ * which program has pulled an image, so a file does.
  */
 import * as v from "valibot";
 import type { Clock, Timer } from "../../../base/clock.ts";
@@ -34,6 +34,8 @@ export class ReleaseImages {
   #written: string;
   /** The builds without a release, each with the time at which the node first saw it. */
   #unreleased: ReadonlyMap<string, number> = new Map();
+  /** The recent pulls without a release, each with its time. A deploy pulls before it commits. */
+  readonly #pulls = new Map<string, number>();
   #expiry: Timer | undefined;
   /** Nothing is removed without the leader's lists. */
   #uses: Readonly<Record<keyof ImageUses, ReadonlySet<string>>> | undefined;
@@ -60,8 +62,8 @@ export class ReleaseImages {
   /** The node has pulled an image that it lacked. */
   notePull(image: string): void {
     const name = fixedNameOf(image);
-    if (name === undefined || this.#uses?.ofReleases.has(keyOf(name)) !== true) return;
-    this.#own.add(name);
+    if (name === undefined) return;
+    this.#pulls.set(name, this.#components.clock.monotonic());
     this.#loop.markDirty();
   }
 
@@ -77,7 +79,8 @@ export class ReleaseImages {
 
   async #reconcile(): Promise<void> {
     if (this.#uses === undefined) return;
-    this.#adopt(await this.#components.store.builds());
+    this.#adoptBuilds(await this.#components.store.builds());
+    this.#adoptPulls();
     const surplus = [...this.#own].filter((name) => this.#uses?.needed.has(keyOf(name)) === false);
     const results = await Promise.allSettled(surplus.map((name) => this.#remove(name)));
     // The removals come first, because a full disk refuses the file.
@@ -86,14 +89,13 @@ export class ReleaseImages {
   }
 
   /** A build becomes removable with its release, or when its deploy counts as given up. */
-  #adopt(builds: readonly string[]): void {
+  #adoptBuilds(builds: readonly string[]): void {
     const { clock } = this.#components;
     const nowMs = clock.monotonic();
     const unreleased = new Map<string, number>();
     for (const name of builds.filter((each) => !this.#own.has(each))) {
       const sinceMs = this.#unreleased.get(name) ?? nowMs;
-      const isReleased = this.#uses?.ofReleases.has(keyOf(name)) === true;
-      if (isReleased || nowMs - sinceMs >= UNRELEASED_MS_MAX) this.#own.add(name);
+      if (this.#isReleased(name) || nowMs - sinceMs >= UNRELEASED_MS_MAX) this.#own.add(name);
       else unreleased.set(name, sinceMs);
     }
     this.#unreleased = unreleased;
@@ -101,6 +103,20 @@ export class ReleaseImages {
     if (unreleased.size === 0 || this.#uses === undefined) return;
     const dueMs = Math.min(...unreleased.values()) + UNRELEASED_MS_MAX - nowMs;
     this.#expiry = clock.timer("unreleased-build", dueMs, () => this.#loop.markDirty());
+  }
+
+  /** A pull becomes removable only with its release. Any other one was for a service of Docker's own commands. */
+  #adoptPulls(): void {
+    const nowMs = this.#components.clock.monotonic();
+    for (const [name, sinceMs] of this.#pulls) {
+      const isRecent = nowMs - sinceMs < UNRELEASED_MS_MAX;
+      if (isRecent && this.#isReleased(name)) this.#own.add(name);
+      if (!isRecent || this.#own.has(name)) this.#pulls.delete(name);
+    }
+  }
+
+  #isReleased(name: string): boolean {
+    return this.#uses?.ofReleases.has(keyOf(name)) === true;
   }
 
   async #remove(name: string): Promise<void> {

@@ -96,7 +96,7 @@ export class ImagePulls {
     }
   }
 
-  /** Registries refuse an expired login also for a public image. If the image needs a login, the first error says more. */
+  /** Registries refuse an expired login also for a public image. If the image needs a login, the first error has the cause. */
   async #pull(
     reference: ImageReference,
     init: EnsureImageInit,

@@ -222,6 +222,12 @@ it("only a changed build gives a service its new name, and a missing one is refu
   assert.deepEqual([(await deploy(request("3", "second"))).IsNew, image()], [true, nameOf("3")]);
 });
 
+it("a deploy's pull reaches the node with its login, and no invalid name does", async () => {
+  await api.post("/weft/images/pull", { Image: "lan:5000/app:1", Login: "bG9naW4" });
+  await assert.rejects(api.post("/weft/images/pull", { Image: "../info" }), /no name of an image/);
+  assert.deepEqual(api.backend.calls, ["pull lan:5000/app:1 with bG9naW4"]);
+});
+
 it("other files than last time need the stack's name", async () => {
   const apps = { Services: [service("web")], Files: ["apps.yml"], Prune: true };
   await create(service("db"));

@@ -1,4 +1,4 @@
-/** Tells a program's error from the stack trace that its runtime prints with it. Pure. */
+/** Separates a program's error from the stack trace that its runtime prints with it. Pure. */
 
 /** The parts of traces. Each pattern matches whole lines. */
 const TRACES = [
