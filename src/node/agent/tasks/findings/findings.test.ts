@@ -15,7 +15,7 @@ import { makeMesh, makeTask } from "../../testing/fakes.ts";
 import { decodeSockets } from "../task-sockets.ts";
 import { SERVING_MS_MAX } from "../traffic-watch.ts";
 import { samplesIn } from "./attempts.ts";
-import { CHANGES_MAX, CONFIRM_MS, STEADY_READ_MS } from "./listener-watch.ts";
+import { CHANGES_MAX, CONFIRM_MS, EXIT_MS_MAX, STEADY_READ_MS } from "./listener-watch.ts";
 import { FIRST_LOOK_MS } from "./output-watch.ts";
 import { CLOSE_LOOK_MS } from "./problem-watch.ts";
 import { QUIET_MS } from "./task-problems.ts";
@@ -161,6 +161,27 @@ describe("a task's target ports", () => {
     const reads = node.socketReads;
     await pass(STEADY_READ_MS, STEADY_READ_MS);
     assert.equal(node.socketReads, reads);
+  });
+});
+
+describe("an update's task whose sockets cannot be read", () => {
+  const orchestration = { awaitedPorts: { ports: [tcp(80)], afterMs: 0 } };
+  beforeEach(async () => {
+    node.sockets = undefined;
+    await node.assign({ ...publishing(80), orchestration });
+    await pass(SERVING_MS_MAX);
+  });
+
+  it("never counts as running if it has crashed, although the Engine reports that late", async () => {
+    node.engine.exit("t1", 1);
+    await node.wait();
+    const states = node.reporter.statuses.map(({ status }) => status.state);
+    assert.deepEqual([states.includes("running"), states.at(-1)], [false, "failed"]);
+  });
+
+  it("counts as running if no exit follows", async () => {
+    await pass(EXIT_MS_MAX);
+    assert.equal(statusNow()?.state, "running");
   });
 });
 

@@ -33,6 +33,8 @@ export const CONFIRM_MS = 2_000;
 /** A task whose finding has changed this often opens ports on demand. It is checked seldom, since each change is stored. */
 export const CHANGES_MAX = 20;
 export const RESTLESS_MS = 600_000;
+/** The Engine reports an exit within this time. After it, a task with unreadable sockets counts as running. */
+export const EXIT_MS_MAX = 15_000;
 /** A port that opens later than this does not count as part of the program's start. */
 const START_MS_MAX = 900_000;
 
@@ -111,7 +113,7 @@ export class ListenerWatch {
 
   async #watch(pid: number, signal: AbortSignal): Promise<void> {
     const { clock } = this.#components;
-    const first = await this.#look(pid);
+    const first = await this.#firstLook(pid, signal);
     if (this.#mustEndWatch(signal)) return;
     this.#hasLooked = true;
     this.#accept(first);
@@ -126,6 +128,16 @@ export class ListenerWatch {
       changes += 1;
       changedAt = clock.monotonic();
     }
+  }
+
+  /** A program that has just crashed has no sockets. It must not count as running, because the old task would then stop. */
+  async #firstLook(pid: number, signal: AbortSignal): Promise<Listening | undefined> {
+    const { task, status } = this.#components.machine;
+    const found = await this.#look(pid);
+    const isAwaited = status.state === "starting" && task.orchestration?.awaitedPorts !== undefined;
+    if (found !== undefined || !isAwaited) return found;
+    await this.#pause(EXIT_MS_MAX, signal);
+    return await this.#look(pid);
   }
 
   #pauseMs(changes: number, changedAt: number): number {
