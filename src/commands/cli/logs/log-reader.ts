@@ -1,7 +1,10 @@
 /** Reads the lines of `weft logs`: first the earlier ones, then with `follow` the new ones. */
+
 import { defined } from "../../../base/data/defined.ts";
 import { UnavailableError } from "../../../base/errors.ts";
+import { withoutRpcWords } from "../../../base/text/rpc-words.ts";
 import { demultiplex } from "../../../node/engine/docker/log-frames.ts";
+import { logErrorIn } from "../../../shared/cluster/stored-texts.ts";
 import { byTime, formatLines, isWhole, type LogLine, parseLine } from "./log-lines.ts";
 
 export interface LogReaderInit {
@@ -77,7 +80,8 @@ export class LogReader {
         const line = parseLine(data);
         if (line === undefined) {
           this.isIncomplete = true;
-          this.#init.warn(Buffer.from(data).toString().trim());
+          const text = Buffer.from(data).toString();
+          this.#init.warn(withoutRpcWords(logErrorIn(text) ?? text.trim()));
           continue;
         }
         this.#remember(line);

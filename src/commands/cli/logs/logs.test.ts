@@ -90,7 +90,10 @@ it("a followed log continues behind each task's last line, also after a restart"
 it("missing lines are reported after the others are kept", async () => {
   const { reader, texts, warnings } = stage([
     line("01", "db", "1\n"),
-    frame("system", Buffer.from("incomplete\n")),
+    frame(
+      "system",
+      Buffer.from("Error grabbing logs: rpc error: code = Unknown desc = incomplete\n"),
+    ),
   ]);
   await reader.readEarlier(undefined, "all");
   assert.deepEqual([texts(), warnings, reader.isIncomplete], ["1\n", ["incomplete"], true]);
