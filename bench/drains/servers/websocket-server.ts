@@ -12,7 +12,7 @@ const server = new WebSocketServer({ port: PORT });
 let isStopping = false;
 
 server.on("connection", (socket) => {
-  socket.on("message", (message) =>
+  socket.on("message", (message: Buffer) =>
     afterWork(() => {
       socket.send(message.toString());
       if (isStopping) socket.close(GOING_AWAY);

@@ -47,7 +47,12 @@ async function serving(run: Run, tls?: TlsFiles): Promise<void> {
 
 /** The status with which the server answers the request for a WebSocket. */
 async function upgradeStatus(url: string, origin?: string): Promise<number | undefined> {
-  const headers = { Connection: "Upgrade", Upgrade: "websocket", "Sec-WebSocket-Key": "a" };
+  const headers = {
+    Connection: "Upgrade",
+    Upgrade: "websocket",
+    "Sec-WebSocket-Key": btoa("sixteen letters."),
+    "Sec-WebSocket-Version": "13",
+  };
   const answer = await new Promise<IncomingMessage>((resolve, reject) => {
     const asking = request(url, { headers: { ...headers, ...defined({ origin }) } }, resolve);
     asking.on("upgrade", resolve).on("error", reject).end();

@@ -5,11 +5,12 @@
  */
 
 import { randomBytes, timingSafeEqual } from "node:crypto";
-import { once } from "node:events";
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import { createServer as createTlsServer } from "node:https";
 import type { AddressInfo } from "node:net";
 import type { Duplex } from "node:stream";
+import { promisify } from "node:util";
+import { type WebSocket, WebSocketServer } from "ws";
 import type { Clock } from "../../base/clock.ts";
 import { ConflictError, messageOf } from "../../base/errors.ts";
 import { createServer } from "../../base/net/node-http.ts";
@@ -22,7 +23,6 @@ import type { ClusterFeed } from "./cluster-feed.ts";
 import { readNodeLabels } from "./node-labels.ts";
 import { readSetup } from "./service-setup.ts";
 import { followLog, type OpenLog } from "./task-log.ts";
-import { acceptWebSocket, closeWebSocket, sendMessage } from "./web-socket.ts";
 
 export interface UIServerComponents {
   readonly clock: Clock;
@@ -61,8 +61,8 @@ export class UIServer {
   readonly #token = randomBytes(16).toString("base64url");
   readonly #server: Server;
   readonly #scheme: "http" | "https";
-  /** `closeAllConnections` leaves these out. */
-  readonly #webSockets = new Set<Duplex>();
+  /** A browser opens six HTTP connections to an address for all its tabs, and WebSockets do not count. The page sends nothing. */
+  readonly #webSockets = new WebSocketServer({ noServer: true, maxPayload: 1 });
 
   constructor(components: UIServerComponents, tls?: TlsFiles) {
     this.#components = components;
@@ -77,7 +77,7 @@ export class UIServer {
             { ...tls, ...TLS_POLICY, requestCert: true, rejectUnauthorized: true },
             answer,
           );
-    this.#server.on("upgrade", (request, socket) => this.#upgrade(request, socket));
+    this.#server.on("upgrade", (request, socket, head) => this.#upgrade(request, socket, head));
   }
 
   /** Resolves with the page's address. */
@@ -101,7 +101,7 @@ export class UIServer {
     return new Promise((resolve) => {
       this.#server.close(() => resolve());
       this.#server.closeAllConnections();
-      for (const socket of this.#webSockets) socket.destroy();
+      for (const socket of this.#webSockets.clients) socket.terminate();
     });
   }
 
@@ -161,30 +161,31 @@ export class UIServer {
     return { lines: describeTrace(answer) };
   }
 
-  #upgrade(request: IncomingMessage, socket: Duplex): void {
-    this.#webSockets.add(socket);
-    socket.on("error", () => socket.destroy()).once("close", () => this.#webSockets.delete(socket));
+  #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
+    socket.on("error", () => socket.destroy());
     const refuse = (status: string) =>
       void socket.end(`HTTP/1.1 ${status}\r\nConnection: close\r\n\r\n`, () => socket.destroy());
     const { token, name, query } = partsOf(request);
-    const key = request.headers["sec-websocket-key"];
-    const isStream = key !== undefined && (name === "stream" || name === "log");
+    const isStream = name === "stream" || name === "log";
     if (!isStream || !isSame(token, this.#token)) return refuse("404 Not Found");
     if (isFromOtherSite(request)) return refuse("403 Forbidden");
-    acceptWebSocket(socket, key);
-    if (name === "stream") this.#stream(socket);
-    else void this.#log(query, socket);
+    this.#webSockets.handleUpgrade(request, socket, head, (page) => {
+      page.on("error", () => page.terminate());
+      if (name === "stream") this.#stream(page);
+      else void this.#log(query, page);
+    });
   }
 
-  #stream(socket: Duplex): void {
+  #stream(socket: WebSocket): void {
     const unfollow = this.#components.feed.follow((message) => {
-      sendMessage(socket, message);
-      if (socket.writableLength > BACKLOG_BYTES_MAX) socket.destroy();
+      socket.send(JSON.stringify(message));
+      if (socket.bufferedAmount > BACKLOG_BYTES_MAX) socket.terminate();
     });
     socket.once("close", unfollow);
   }
 
-  async #log(query: URLSearchParams, socket: Duplex): Promise<void> {
+  async #log(query: URLSearchParams, socket: WebSocket): Promise<void> {
+    const send = promisify<string>(socket.send.bind(socket));
     const of = query.has("service") ? "service" : "task";
     const closed = new AbortController();
     const { signal } = closed;
@@ -195,12 +196,12 @@ export class UIServer {
         { of, id: query.get(of) ?? "" },
         signal,
       )) {
-        if (!sendMessage(socket, message)) await once(socket, "drain", { signal });
+        await send(JSON.stringify(message));
       }
-      closeWebSocket(socket);
+      socket.close();
     } catch {
       // Only the wait for the browser can fail, and then the browser has left.
-      socket.destroy();
+      socket.terminate();
     }
   }
 }
