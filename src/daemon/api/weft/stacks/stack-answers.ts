@@ -1,5 +1,4 @@
 /** The request and the answers of `/weft/stacks/NAME`. */
-import type { Stay } from "../../../../manager/store/records/releases.ts";
 
 /** The bodies with which `docker stack deploy` would create or update these objects. */
 export interface PlanRequest {
@@ -95,5 +94,8 @@ export interface FailureAnswer {
   readonly Error?: string;
   readonly IsUndone: boolean;
   /** The services that the undo has left as they are. */
-  readonly Stayed: readonly { readonly Service: string; readonly As: Stay["as"] }[];
+  readonly Stayed: readonly {
+    readonly Service: string;
+    readonly As: "database" | "job" | "new" | "held";
+  }[];
 }
