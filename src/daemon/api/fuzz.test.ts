@@ -92,6 +92,7 @@ const CLUSTER = {
 const BODIES: Readonly<Record<string, unknown>> = {
   "/services/create": SERVICE,
   "/services/:id/update": SERVICE,
+  "/weft/runs": { Command: ["sh"], Env: ["A=1"], User: "0", Terminal: { Rows: 24, Columns: 80 } },
   "/weft/stacks/:name/plan": {
     Networks: [NETWORK],
     Secrets: [PAYLOAD],
@@ -273,6 +274,8 @@ const WITHOUT_BODY = [
   "/networks/prune",
   "/containers/:id/rename",
   "/swarm/leave",
+  "/weft/runs/:id/start",
+  "/weft/runs/:id/end",
   "/weft/promote",
   "/weft/rebalance",
   "/weft/rebalance/stop",
