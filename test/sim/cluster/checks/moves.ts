@@ -3,6 +3,7 @@
 import { isOnTrial } from "../../../../src/manager/orchestrator/slots/slots.ts";
 import { unfinishedRebalancing } from "../../../../src/manager/store/queries/rebalancing.ts";
 import type { Cluster } from "../cluster.ts";
+import { FRONT, WORKER } from "../operations/releases.ts";
 import { SITE } from "../operations/sites.ts";
 import { kindOf } from "../operations/specs.ts";
 import { APP } from "../operations/timing.ts";
@@ -19,7 +20,8 @@ export function moves(cluster: Cluster): Check {
       const running = tasks.filter(({ status }) => status.state === "running");
       if (running.length > 1) throw new Violation(`${running.length} tasks move at once`);
       const names = tasks.map(({ serviceAnnotations }) => serviceAnnotations.name);
-      const fixed = names.find((name) => kindOf(name) !== "web" && ![APP, SITE].includes(name));
+      const movable = [APP, SITE, FRONT, WORKER];
+      const fixed = names.find((name) => kindOf(name) !== "web" && !movable.includes(name));
       if (fixed !== undefined) throw new Violation(`a rebalancing moves a task of ${fixed}`);
     },
     settled() {

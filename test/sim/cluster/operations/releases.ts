@@ -10,7 +10,8 @@ import { VERSION_LABEL } from "./timing.ts";
 
 export const STACK = "store";
 export const FRONT = `${STACK}_front`;
-export const FRONT_PORT = 8090;
+export const WORKER = `${STACK}_worker`;
+const FRONT_PORT = 8090;
 
 /** The service whose version is broken. */
 export type Defect = "front" | "worker" | "migrate" | undefined;
