@@ -35,7 +35,7 @@ import { changedSettings } from "./changed-settings.ts";
 import type { PlannedService } from "./stack-answers.ts";
 import { writeNetwork } from "./stack-networks.ts";
 import type { DeployRequest } from "./stack-request.ts";
-import { otherFilesRefusals, sharedMountRefusals } from "./stack-rules.ts";
+import { otherFilesRefusals, refuseOtherMode, sharedMountRefusals } from "./stack-rules.ts";
 import {
   byName,
   hasChanges,
@@ -161,6 +161,7 @@ function writeService(
     const id = createService(tx, { spec: withPin(spec, foundImage?.image), now, ...login });
     return { planned: { Name, Action: "create" }, warnings: () => creationWarnings(tx, spec, id) };
   }
+  refuseOtherMode(stored.spec, spec);
   refuseAddedProblems(tx, stored.id, spec);
   validateServiceSpec(spec);
   const isRetried = needsRetry(tx, stored, now);

@@ -1,10 +1,12 @@
 /** The refusals of a deploy that concern its stack as a whole. Pure. */
+import { InvalidParameterError } from "../../../../base/errors.ts";
+import { command } from "../../../../base/text/shell-command.ts";
 import { shortList } from "../../../../base/text/short-list.ts";
 import { servicesOfStack } from "../../../../manager/releases/running-release.ts";
 import { releasesOf } from "../../../../manager/store/records/releases.ts";
 import type { Snapshot } from "../../../../manager/store/store.ts";
 import { LABELS } from "../../../../shared/cluster/labels/label-table.ts";
-import type { Service, ServiceSpec } from "../../../../shared/cluster/objects.ts";
+import { isJob, type Service, type ServiceSpec } from "../../../../shared/cluster/objects.ts";
 import { sameValue } from "../../../../shared/cluster/same-value.ts";
 import { canonicalSource, writtenMountsOf } from "../../../../shared/cluster/volumes/twin-tasks.ts";
 import type { DeployRequest } from "./stack-request.ts";
@@ -47,4 +49,13 @@ export function sharedMountRefusals(
         })
         .slice(0, 1),
     );
+}
+
+/** Colleagues with different CLIs convert one migration to a job and to a service. Docker's own text does not name that cause. */
+export function refuseOtherMode(stored: ServiceSpec, spec: ServiceSpec): void {
+  if (isJob(stored) === isJob(spec)) return;
+  const [has, gets] = isJob(stored) ? ["a job", "a service"] : ["a service", "a job"];
+  throw new InvalidParameterError(
+    `it is ${has}, and cannot become ${gets}. A Compose project has jobs only with Docker's CLI 23 or later, so deploy with such a CLI everywhere. To change the mode, first run ${command("docker", "service", "rm", spec.name)}`,
+  );
 }

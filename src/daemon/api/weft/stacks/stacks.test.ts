@@ -240,6 +240,12 @@ it("other files than last time need the stack's name", async () => {
   assert.deepEqual(await plan({ ...apps, IsNamed: true }), ["shop_db remove", "shop_web create"]);
 });
 
+it("a job does not become a service, and the refusal names the CLI", async () => {
+  await create(service("migrate", { Mode: { ReplicatedJob: {} } }));
+  const refusals = await plan({ Services: [service("migrate")] });
+  assert.match(refusals.join(), /is a job, .*CLI 23 or later.*docker service rm shop_migrate/);
+});
+
 it("--prune spares the services of inactive profiles", async () => {
   await create(service("web"), service("debug"), service("old"));
   const request = { Services: [service("web")], Inactive: ["shop_web", "shop_debug"], Prune: true };
