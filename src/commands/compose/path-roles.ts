@@ -27,30 +27,29 @@ const OF_SERVERS = "write an absolute path of the servers";
  *
  * 1. A directory is a volume if a service may write to it, or to a directory above it. Its readers mount that volume.
  * 2. Any other directory is sent whole. It must exist, because a clone without it would deploy an empty one.
- * 3. A file is sent if Git tracks it, or if no service may write to it. Another file may be a database.
+ * 3. A file is sent if Git tracks it, or if it is read-only and outside such a volume. Another file may be a database.
  */
 export function roleOf(mount: OwnMount, all: readonly OwnMount[]): Role {
-  const { name, source, found } = mount;
+  const { name, source, found, isReadOnly } = mount;
   const refused = (reason: string) => ({ kind: "refused", reason: `${name} ${reason}` }) as const;
-  const writer = all.find(
-    (other) => !other.isReadOnly && pathIn(other.source, source) !== undefined,
-  );
+  const outer = all.find((other) => !other.isReadOnly && pathIn(other.source, source));
   switch (found) {
     case "missing":
     case "directory":
-      if (writer !== undefined) return { kind: "volume" };
+      if (outer !== undefined || all.some((it) => it.source === source && !it.isReadOnly))
+        return { kind: "volume" };
       return found === "directory"
         ? { kind: "files" }
         : refused(`does not exist on this machine. Create it, or ${OF_SERVERS}`);
     case "tracked file":
       return { kind: "files" };
     case "untracked file":
-      if (writer === undefined) return { kind: "files" };
-      if (writer.source !== source) {
+      if (outer !== undefined) {
         return refused(
-          `lies in the writable directory ${writer.name}, and Git does not track it, so it may be data. Mount its directory, move it out of there, or run 'git add'`,
+          `lies in the writable directory ${outer.name}, and Git does not track it, so it may be data. Mount its directory, move it out of there, or run 'git add'`,
         );
       }
+      if (isReadOnly) return { kind: "files" };
       return refused(
         `is writable, and Git does not track it, so it may be data. Add :ro or run 'git add' to send it. For data, mount a directory, or ${OF_SERVERS}`,
       );

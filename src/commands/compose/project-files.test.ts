@@ -210,6 +210,15 @@ it("a reader of an untracked file in a writable directory gets no stale copy", a
   assert.match(lost.join(), /app\.db lies in the writable directory \.\/data/);
 });
 
+it("only the writer of an untracked file is refused", async () => {
+  write({ run: "a" });
+  const { refused } = await converted(["a ./run:/run", "b ./run:/run:ro"]);
+  assert.deepEqual(
+    refused.map(({ path }) => path),
+    ["services.a.volumes[/run]"],
+  );
+});
+
 it("a directory whose last tracked file is gone is still in its repository", async () => {
   write({ readme: "a" });
   track("readme");
