@@ -12,7 +12,7 @@ import { until } from "../../src/lab/until.ts";
 import { BY_SYSTEMD } from "../soak/cluster.ts";
 import { shutDown } from "../soak/operator/hosts.ts";
 import { get } from "../support/get.ts";
-import { type NodeJson, type TaskJson, weft } from "../support/swarm.ts";
+import { type NodeJson, type TaskJson } from "../support/swarm.ts";
 import { type Program, SHARED_MOUNT, SUBNET_PREFIX } from "./program.ts";
 
 export const NETWORK = "programs";
@@ -87,10 +87,6 @@ export class Stage implements AsyncDisposable {
     for (const host of lab.hosts.slice(1))
       await this.docker(["swarm", "join", "--token", token, `${leader.ip}:2377`], {}, host);
     await until(() => this.areNodesReady(), { what: "the nodes to be ready" });
-    if (this.#orchestrator.kind === "weft") {
-      const { code, stderr } = await weft(leader, "volume", "policy", "stay");
-      assert.equal(code, 0, stderr);
-    }
     await this.docker([
       "network",
       "create",

@@ -63,8 +63,6 @@ describe("weft why", { skip: (await labUnavailable()) ?? false }, () => {
   }
 
   it("names each mistake, and its fix works", { concurrency: SIDE_BY_SIDE }, async (t) => {
-    // Without a chosen policy, the services with volumes would get a remark.
-    assert.equal((await weft(swarm.manager, "volume", "policy", "leave")).code, 0);
     await shell(swarm, [...UNUSUAL_SETUP, ...SHARED].join("; "));
     for (const [name, { options }] of Object.entries(UNUSUAL))
       await shell(swarm, `${CREATE} --name ${name} ${options}`);

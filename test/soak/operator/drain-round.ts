@@ -15,9 +15,6 @@ export function drainRound(life: Life, policy: "stay" | "leave"): Operation {
   return planned(`drain each node in turn, with the volume policy ${policy}`, async () => {
     const { cluster } = life;
     const { lab, manager, program } = cluster;
-    // Released versions lack the command.
-    if (!(await manager.exec([program, "volume", "--help"])).stdout.includes("volume policy"))
-      return;
     await manager.execOk([program, "volume", "policy", policy]);
     const swarm = new Swarm(lab);
     await swarm.create(
