@@ -288,6 +288,17 @@ for (const [what, fields, expected] of [
   });
 }
 
+test("a task with an emptied bind mount takes no other host's files unasked", async () => {
+  await using it = await started(BIND);
+  await it.report("n1", "filled", FILES);
+  await scale(it.cluster, "db", 0);
+  await it.report("n2", "filled");
+  await it.report("n1", "empty", { ...LOST, isDeleted: true });
+  await scale(it.cluster, "db", 1);
+  assert.equal(it.cluster.spread("db"), "");
+  assert.match(it.causes()[0]?.fix ?? "", /'weft volume return \/srv n2'/);
+});
+
 test("a drained node keeps its task from a user's files, and the advice offers those first", async () => {
   await using it = await started();
   await it.report("n1", "filled", FILES);

@@ -7,6 +7,7 @@ import type { Node, Task, VolumeMove } from "../../shared/cluster/objects.ts";
 import { dataWaitOf, failoverMsOf } from "../../shared/cluster/tasks/failover.ts";
 import { stopMsMaxOf } from "../../shared/cluster/tasks/stop-times.ts";
 import { phaseOf } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { isBoundPath } from "../../shared/cluster/volumes/copy-records.ts";
 import {
   bindsAgainOn,
   followedVolumesOf,
@@ -122,7 +123,9 @@ export function isSentToUsersCopy(snapshot: Snapshot, task: Task): boolean {
     const home = nodes.find((node) => claimKeysOn(node).has(claimKeyOf(claim)));
     if (home === undefined || (hasFiles(home, volume) === false && hasCopy(home, volume)))
       return [];
-    return { volume, isLeft: !isAllowed(task, home) || isDeletedOn(home, volume) };
+    // Hosts often have other files at a bind mount's path, so only a constraint shows that the user means those.
+    const isDeleted = !isBoundPath(volume) && isDeletedOn(home, volume);
+    return { volume, isLeft: !isAllowed(task, home) || isDeleted };
   });
   if (filled.length === 0 || !filled.every(({ isLeft }) => isLeft)) return false;
   const hasAll = (node: Node) =>

@@ -75,6 +75,8 @@ test("a database stays with its volume, has one writer, and reports a move", {
 
   await inside(second, "touch /data/go");
   await swarm.docker("node", "update", "--availability", "drain", "n2");
+  await shows(/waits for n2, which has its volume shop_data/, "why", "shop_db");
+  await weft(n1, "volume", "policy", "leave");
   await shows(/without its data, which is in volume shop_data on n2/, "why", "shop_db");
   await shows(
     /n1 +shop_db\.1 +used since .*\nshop_data +n2 +- +left behind by shop_db\.1; used from /,
@@ -105,10 +107,7 @@ test("a database stays with its volume, has one writer, and reports a move", {
   await shows(/^VOLUME.*\nshop_data +n1 +shop_db\.1\n$/, "volume", "ls");
   assert.doesNotMatch((await weft(n1, "why", "shop_db")).stdout, /without its data/);
 
-  const risk = /can start shop_db on an empty volume[^]*weft volume policy stay/;
-  for (const command of ["why", "doctor"]) assert.match((await weft(n1, command)).stdout, risk);
   assert.match((await weft(n1, "volume", "policy", "stay")).stdout, /^stay/);
-  assert.doesNotMatch((await weft(n1, "why")).stdout, risk);
 
   // The host boots without the disk of its volumes, and gets it back.
   await inside(await database(), "echo row >/data/rows");
@@ -148,7 +147,8 @@ test("a database stays with its volume, has one writer, and reports a move", {
 
   // A bind mount's disk is unmounted, and the user gives its files up.
   const [point, disk] = [`${VOLUMES}/../point`, `${VOLUMES}/../disk`];
-  await n1.execOk(["mkdir", "-p", point, `${disk}/pages`]);
+  await n1.execOk(["mkdir", "-p", `${point}/pages`, `${disk}/pages`]);
+  await n1.execOk(["touch", `${disk}/pages/first`]);
   await n1.execOk(["mount", "--bind", disk, point]);
   const bind = `type=bind,src=${point},dst=/data`;
   await swarm.create("wiki", "--init", "--mount", bind, "busybox", "sleep", "9999");
@@ -157,7 +157,10 @@ test("a database stays with its volume, has one writer, and reports a move", {
   await swarm.docker("service", "update", "--detach", "--force", "wiki");
   await shows(/directory \/var\/lib\/docker\/point is empty on n1/, "why", "wiki");
   const forgotten = await weft(n1, "volume", "forget", "/var/lib/docker/point", "n1");
-  assert.match(forgotten.stdout, /^Gave up directory \/var\/lib\/docker\/point on n1\./);
+  assert.match(
+    forgotten.stdout,
+    /^Gave up directory \/var\/lib\/docker\/point on n1 as the data of wiki\.1\./,
+  );
   await swarm.converged("wiki");
   assert.doesNotMatch((await weft(n1, "why", "wiki")).stdout, /its data/);
 
@@ -165,4 +168,28 @@ test("a database stays with its volume, has one writer, and reports a move", {
   const mount = "src=files,dst=/files,volume-opt=type=tmpfs,volume-opt=device=tmpfs";
   await swarm.create("site", "--init", "--mount", mount, "busybox", "sleep", "9999");
   await shows(/volume files on n1 has other driver options/, "why", "site");
+
+  // Both hosts have the directory, and only n2 has files there. Neither a move nor a removal abandons them.
+  const rows = "/var/lib/docker/rows";
+  await swarm.docker("node", "update", "--availability", "active", "n2");
+  for (const host of [n1, n2]) await host.execOk(["mkdir", "-p", `${rows}/pgdata`]);
+  await n2.execOk(["touch", `${rows}/pgdata/first`]);
+  await swarm.create(
+    "bound",
+    "--init",
+    `--mount=type=bind,src=${rows},dst=/data`,
+    "busybox",
+    "sleep",
+    "9999",
+  );
+  assert.equal((await swarm.converged("bound"))[0]?.host, n2);
+  await shows(/docker\/rows +n2 +bound\.1/, "volume", "ls");
+  const move = await weft(n1, "volume", "move", "--from", "n2");
+  assert.equal(move.code, 1);
+  assert.match(move.stderr, /the bind mount \/var\/lib\/docker\/rows stays on n2/);
+  await n2.dockerOk(["swarm", "leave"]);
+  await shows(/waits for n2, which has its directory[^]*:ro/, "why", "bound");
+  assert.match(await swarm.refused("node", "rm", "n2"), /only copy of the data of bound/);
+  await swarm.docker("node", "rm", "--force", "n2");
+  await shows(/without its data, which is in directory \S+ on the removed node n2/, "why", "bound");
 });

@@ -55,7 +55,6 @@ describe("lost managers", { skip: (await labUnavailable()) ?? false }, () => {
     const joining = ["swarm", "join", "--token", await tokenOf(first), first.ipv6];
     await Promise.all(others.map((host) => host.dockerOk(joining)));
     await allReachable(first);
-    assert.equal((await weft(first, "volume", "policy", "stay")).code, 0);
     await first.dockerOk(["secret", "create", "password", "-"], { stdin: PASSWORD });
     for (const [name, port] of Object.entries(PORTS))
       await swarm.create(

@@ -87,11 +87,14 @@ function mayMoveByHand(site: Site, host: SiteHost): boolean {
 
 async function moveByHand(site: Site, host: SiteHost): Promise<void> {
   const { writes } = site;
-  const [source = host, isAmbiguous] = [sourceFor(site, host), hasSecondCopy(site)];
+  const [source = host, isAmbiguous] = [
+    sourceFor(site, host),
+    hasSecondCopy(site) || host.storage === "path",
+  ];
   await whileStopped(site, source, async () => {
     await unpack(site, host, source.rows, () => writes.move(source, host));
     await type(site, source, () => removeVolume(source));
-    // Weft cannot tell which of two copies the operator means, so it may wait.
+    // Weft cannot tell which of two copies the operator means, or whose files a path has, so it may wait.
     if (isAmbiguous) for (const replica of writes.replicasAt(host)) writes.homes.delete(replica);
   });
 }
