@@ -1,4 +1,4 @@
-/** A script takes the place of Compose. test/e2e/slow/releases.test.ts has real builds. */
+/** A script takes the place of Compose. test/e2e/slow/stack-releases.test.ts has real builds. */
 import assert from "node:assert/strict";
 import { mkdtempDisposableSync, readFileSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
