@@ -173,7 +173,7 @@ describe("the product outside this folder", () => {
   const EXEMPT = /^(?:lab|shared\/cluster\/labels)\/|\/(?:testing|recorded|gen)\/|\.test\.ts$/;
   /** The marks that Weft itself sets and reads, and the options of its network driver. They are no settings. */
   const MARKS =
-    /^weft\.(?:task\.id|network|network\.id|node\.|import\.\w+|aliases|kind|vni|interface|encryption-overhead)$/;
+    /^weft\.(?:task\.id|network|network\.id|node\.|import\.\w+|project\.\w+|aliases|kind|vni|interface|encryption-overhead)$/;
   const OTHER_NAMES = /^weft\.(?:[A-Z]\w+Request|service|sock|invalid\/.*)$/;
 
   /** A label's key as a text of its own, or a lookup by its name in the table. */
