@@ -1,7 +1,8 @@
 /** Makes the task of `weft run` from its service's spec. Pure. */
+
 import { defined, present } from "../../base/data/defined.ts";
 import { newID } from "../../base/ids.ts";
-import { LABELS } from "../../shared/cluster/labels/label-table.ts";
+import { CONTAINER_PREFIX, LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { networkConfigsOf } from "../../shared/cluster/networks/network-properties.ts";
 import type { Labels, Service, Task, TaskSpec } from "../../shared/cluster/objects.ts";
 
@@ -62,7 +63,7 @@ function specOf({ spec }: Service, request: OneOffRequest): TaskSpec {
       ...containerSpec,
       args: command,
       // A proxy such as Traefik finds its servers by the labels of containers.
-      labels: labelsWith(containerSpec.labels ?? {}, "weft.container."),
+      labels: labelsWith(containerSpec.labels ?? {}, CONTAINER_PREFIX),
       healthcheck: { test: ["NONE"] },
       openStdin: true,
       tty: terminal !== undefined,

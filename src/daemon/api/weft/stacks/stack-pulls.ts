@@ -8,7 +8,7 @@ import { type Answer, type ApiCall, readRequest } from "../../request/call.ts";
 import { requireManager } from "../../request/manager.ts";
 import { isImageReference } from "../../services/image-reference.ts";
 
-const pullRequest = struct("weft.Pull", {
+const pullRequest = struct("weft.PullRequest", {
   image: required("Image", text, ""),
   /** As in the header X-Registry-Auth. */
   login: required("Login", text, ""),

@@ -45,7 +45,7 @@ export interface DeployRequest {
   readonly origin: ReleaseOrigin;
 }
 
-const settings = struct("weft.Deploy", {
+const settings = struct("weft.DeployRequest", {
   prunes: required("Prune", flag, false),
   inactive: required("Inactive", texts, []),
   logins: required("Logins", labels, {}),
