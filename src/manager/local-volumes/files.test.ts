@@ -123,6 +123,17 @@ test("with leave, a task on an empty directory has a problem until a user replac
 
 const RENAMED = { ...DATA, source: "rows" };
 
+async function describeNode(
+  cluster: SimulatedCluster,
+  id: string,
+  fields: Partial<NodeDescription>,
+) {
+  await cluster.store.update((tx) => {
+    const { description = assert.fail(), ...node } = tx.get("node", id) ?? assert.fail();
+    tx.put("node", { ...node, description: { ...description, ...fields } });
+  });
+}
+
 function mountInstead(cluster: SimulatedCluster, mount: Mount) {
   return cluster.updateService("db", (spec) => {
     const containerSpec = { ...spec.taskTemplate.containerSpec, mounts: [mount] };
@@ -169,6 +180,47 @@ test("with leave, a task on its renamed and empty volume has a problem", async (
   ]);
   await it.forget("n1");
   assert.deepEqual(it.outcome(), ["n1:1"]);
+});
+
+test("a task waits if it returns to a volume that lacks its later writes", async () => {
+  await using it = await started(DATA, {}, ["n1"]);
+  const writer = { service: "db", serviceID: "db", slot: 1, target: "/data" };
+  await it.report("n1", "filled", [
+    { ...FILES, volume: "rows", writers: [{ ...writer, taskID: "old", turn: 1 }] },
+    { ...FILES, writers: [{ ...writer, taskID: "new", turn: 2 }] },
+  ]);
+  await describeNode(it.cluster, "n1", {
+    localVolumes: ["data", "rows"],
+    filledVolumes: ["data", "rows"],
+  });
+  await mountInstead(it.cluster, RENAMED);
+  await it.cluster.advance(60_000);
+  const mounted = () => it.cluster.running("db")[0]?.spec.containerSpec.mounts;
+  assert.deepEqual(mounted(), [DATA]);
+  assert.match(
+    it.outcome().join(),
+    /is in volume data on n1: volume rows has only its earlier files/,
+  );
+  await it.forget("n1");
+  assert.deepEqual(mounted(), [RENAMED]);
+});
+
+test("a task waits if several nodes have files in the bind mount that replaces its volume", async () => {
+  await using it = await started();
+  const writer = { service: "db", serviceID: "db", slot: 1, target: "/data" };
+  await it.report("n1", "filled", { ...FILES, writers: [{ ...writer, taskID: "t", turn: 1 }] });
+  await describeNode(it.cluster, "n1", { filledVolumes: ["/srv", "data"] });
+  await describeNode(it.cluster, "n2", { filledVolumes: ["/srv"] });
+  await mountInstead(it.cluster, BIND);
+  await it.cluster.advance(60_000);
+  assert.deepEqual(it.cluster.running("db")[0]?.spec.containerSpec.mounts, [DATA]);
+  assert.match(it.outcome().join(), /several nodes have files in directory \/srv/);
+  await it.cluster.updateService("db", (spec) => ({
+    ...spec,
+    taskTemplate: { ...spec.taskTemplate, placement: { constraints: ["node.id==n2"] } },
+  }));
+  await it.cluster.advance(60_000);
+  assert.equal(it.cluster.spread("db"), "n2:1");
 });
 
 for (const mount of [DATA, BIND]) {

@@ -3,7 +3,7 @@ import { onceForEach } from "../../base/data/memo.ts";
 import { canHostTasks } from "../../shared/cluster/nodes/node-state.ts";
 import type { Service, Task } from "../../shared/cluster/objects.ts";
 import type { Snapshot } from "../store/store.ts";
-import { locationOf, type PlacedClaim, writesOf } from "./volume-claims.ts";
+import { locationOf, type PlacedClaim, spareStateOf, writesOf } from "./volume-claims.ts";
 
 /** Whether the task is a job's run that has had a volume to write to. */
 export function hasJobWritten(task: Task): boolean {
@@ -11,13 +11,15 @@ export function hasJobWritten(task: Task): boolean {
   return writesOf(task).length > 0;
 }
 
-/** The copies that each job's latest run has written, unless its node is down or drained. */
+/** The copies that each job's latest run has written, unless its node is down or drained, or a user has given them up. */
 export function latestJobCopies(snapshot: Snapshot): readonly PlacedClaim[] {
   return singleJobs(snapshot.list("service")).flatMap(({ id }) => {
     const task = runsByAge(snapshot.tasksOfService(id)).at(-1);
     const node = snapshot.get("node", task?.nodeID ?? "");
     if (task === undefined || node === undefined || !canHostTasks(node)) return [];
-    return writesOf(task).map((claim) => ({ claim, place: locationOf(node) }));
+    return writesOf(task)
+      .filter(({ volume }) => spareStateOf(node, volume) !== "forgotten")
+      .map((claim) => ({ claim, place: locationOf(node) }));
   });
 }
 

@@ -1,4 +1,5 @@
 /** The data that a cluster loses with one node. Pure. */
+import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
 import type { Node, VolumeClaim } from "../../shared/cluster/objects.ts";
 import { followsVolumes } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store/store.ts";
@@ -24,10 +25,18 @@ export function onlyCopiesOn(snapshot: Snapshot, node: Node): readonly OnlyCopy[
     )
     .map(({ claim }) => claim)
     .filter((claim) => claim.isAdded !== true || hasReplica(snapshot, claim));
-  // Each task of a global service has files of its own, so only the last ones count.
+  // Each task of a global service has files of its own, so only the last ones on its nodes count.
   const elsewhere = snapshot
     .list("node")
-    .flatMap((other) => (other.id === node.id ? [] : globalCopiesOn(other)));
+    .filter((other) => other.id !== node.id)
+    .flatMap((other) =>
+      globalCopiesOn(other).filter((copy) =>
+        meetsExpressions(
+          serviceOf(snapshot, copy)?.spec.taskTemplate.placement?.constraints,
+          other,
+        ),
+      ),
+    );
   const ofGlobals = globalCopiesOn(node).filter(({ service }) =>
     elsewhere.every((other) => other.service !== service),
   );

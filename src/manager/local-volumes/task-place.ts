@@ -18,7 +18,7 @@ import {
 import type { Snapshot } from "../store/store.ts";
 import { type Copy, copiesOf, copyOn, isUsersCopy } from "./copies.ts";
 import { type NewUsers, type Rank, rankedNodes } from "./copy-ranking.ts";
-import { awaitedFormerCopiesOf } from "./former-copies.ts";
+import { awaitedFormerCopiesOf, lackOf } from "./former-copies.ts";
 import { freezeOf } from "./move-marks.ts";
 import { isDeletedOn } from "./stored-records.ts";
 import { awaitedNodesFor } from "./unreported-nodes.ts";
@@ -52,7 +52,7 @@ export function placeOf(snapshot: Snapshot, task: Task, newUsers?: NewUsers): Ta
   if (!hasDirectories(task)) return FREE;
   const policy = volumePolicyOf(snapshot, task.serviceAnnotations.labels);
   const formers = awaitedFormerCopiesOf(snapshot, task);
-  const former = formers.find(({ successor }) => !mayFindFiles(snapshot, task, successor));
+  const former = formers.find((each) => lackOf(snapshot, task, each) !== undefined);
   const left = former && copyOn(snapshot, former.volume, former.node.id);
   if (left !== undefined) return { kind: "wait", reason: "former", copy: left };
   if (followedVolumesOf(task).length === 0) return FREE;
@@ -98,14 +98,6 @@ export function placeOf(snapshot: Snapshot, task: Task, newUsers?: NewUsers): Ta
   const mayLeave = policy === "leave" || (policy === "stay-unless-down" && nodes.every(isDown));
   const waitMs = mayLeave || !hasData ? waitMsOf(snapshot, task, best) : Number.POSITIVE_INFINITY;
   return { kind: "run", nodes, waitMs, fallbacks: others.map((rank) => rank.nodes) };
-}
-
-/** Whether a node that may take the task has files in the volume, or has yet to look. */
-function mayFindFiles(snapshot: Snapshot, task: Task, volume: string): boolean {
-  return snapshot
-    .list("node")
-    .filter((node) => isAllowed(task, node) && (task.slot !== undefined || node.id === task.nodeID))
-    .some((node) => hasCopy(node, volume) !== false || bindsAgainOn(node, task, volume));
 }
 
 function unclaimedCopy(volume: string, node: Node, state: Copy["state"]): Copy {

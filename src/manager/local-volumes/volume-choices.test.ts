@@ -234,6 +234,34 @@ test("a job's run without its own volume is reported, and the next one returns",
   assert.deepEqual([places(cluster, "cron"), causes(cluster, "cron")], [["n1"], []]);
 });
 
+test("a job's copy stays given up until the job runs again", async () => {
+  await using cluster = await leavingCluster(["n1"]);
+  const mode = { replicatedJob: { maxConcurrent: 1, totalCompletions: 1 } };
+  await deploy(cluster, "cron", { mode });
+  await listVolumes(cluster, { n1: ["data"] });
+  const run = async (jobIteration: number) => {
+    await cluster.store.update((tx) => {
+      const job = tx.get("service", "cron") ?? assert.fail();
+      tx.put("service", { ...job, jobStatus: { jobIteration, lastExecution: job.createdAt } });
+    });
+    await cluster.advance(10_000);
+    const [task = assert.fail()] = cluster.running("cron");
+    const containerStatus = { containerID: "c", pid: 0, exitCode: 0 };
+    await cluster.store.update((tx) =>
+      tx.put("task", { ...task, status: { ...task.status, state: "complete", containerStatus } }),
+    );
+    await cluster.settle();
+  };
+  const claimed = () => cluster.store.view().get("node", "n1")?.volumeClaims?.length ?? 0;
+  await run(1);
+  assert.equal(claimed(), 1);
+  await cluster.store.update((tx) => forgetCopies(tx, "data", new Set(["n1"])));
+  await cluster.advance(60_000);
+  assert.equal(claimed(), 0);
+  await run(2);
+  assert.equal(claimed(), 1);
+});
+
 test("start-first with a volume is a remark until an update has printed it", async () => {
   await using cluster = await database({ updateConfig: { parallelism: 1, order: "start-first" } });
   const remarks = () => {

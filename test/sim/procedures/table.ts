@@ -128,6 +128,17 @@ export const PROCEDURES: Readonly<Record<string, Procedure>> = {
     },
     needs: forgetting("pgdata"),
   },
+  "move the label of a global database back, without its later rows": {
+    async type(it) {
+      const global = { ...DB, replicas: "global" } as const;
+      await it.deploy({ ...global, on: "n2" });
+      await it.deploy({ ...global, on: "nowhere" });
+      await it.host("n3").untar("pgdata", it.host("n2").tar("pgdata"));
+      await it.deploy({ ...global, on: "n3" });
+      await it.deploy({ ...global, on: "n2" });
+    },
+    needs: { ...forgetting("pgdata"), command: "weft volume forget pgdata n3" },
+  },
   "change a volume to a bind mount, with mkdir everywhere": after(DB, async (it) => {
     await it.scale("db", 0);
     for (const name of HOSTS) await it.host(name).createVolume("/srv/pg");
@@ -187,12 +198,14 @@ export const PROCEDURES: Readonly<Record<string, Procedure>> = {
     confirmation: /^Gave up directory \/srv\/pg on n2/,
     async first(it) {
       await it.scale("db", 0);
+      await it.host("n1").untar("/srv/pg", new Set([Symbol("old")]));
       await it.host("n3").untar("/srv/pg", it.host("n2").tar("/srv/pg"));
+      await it.deploy({ ...BOUND, on: "n3", replicas: 0 });
     },
     async rest(it) {
       await it.moveVolumesFrom("n2");
       await it.setAvailability("n2", "drain");
-      await it.scale("db", 1);
+      await it.deploy({ ...BOUND, on: "n3" });
       await it.removeHost("n2");
     },
   }),

@@ -5,6 +5,7 @@ import {
   awaitedFormerCopiesOf,
   type FormerCopy,
   formerCopiesOf,
+  lackOf,
 } from "../../local-volumes/former-copies.ts";
 import { placeOf } from "../../local-volumes/task-place.ts";
 import { locationOf } from "../../local-volumes/volume-claims.ts";
@@ -24,13 +25,12 @@ export function awaitingFormerFiles(snapshot: Snapshot, task: Task): TaskCause |
       : findings?.waiting?.error === emptyText(successor),
   );
   if (former === undefined) return undefined;
-  const stop = task.slot === undefined ? "stop the service" : "scale the service to 0";
-  const copy = `To keep the new one, ${stop} and copy the files there.`;
+  const { lack, step } = lackWords(snapshot, task, former);
   return {
     kind: "volume",
     severity: "failing",
-    problem: `the task waits for its data, which is in ${lackText(snapshot, task, former)}`,
-    fix: `${wayBack(former)} ${copy} To start without the data, run ${forgetOf(snapshot, former)}.${cacheAdvice(task.serviceAnnotations.labels, task.spec)}`,
+    problem: `the task waits for its data, which is in ${nounOf(former.volume)} on ${nodeName(former.node)}: ${lack}`,
+    fix: `${wayBack(former)} ${step} To start without the data, run ${forgetOf(snapshot, former)}.${cacheAdvice(task.serviceAnnotations.labels, task.spec)}`,
   };
 }
 
@@ -53,13 +53,36 @@ export function withoutFormerFiles(
   };
 }
 
-function lackText(snapshot: Snapshot, task: Task, { volume, node, successor }: FormerCopy): string {
+function lackWords(
+  snapshot: Snapshot,
+  task: Task,
+  former: FormerCopy,
+): { readonly lack: string; readonly step: string } {
   const own = nodeOf(snapshot, task);
-  const lack =
-    own === undefined || own.id === node.id
-      ? `${nounOf(successor)} has taken its place, and has no files`
-      : `a constraint excludes that node, and ${nodeName(own)} has no files`;
-  return `${nounOf(volume)} on ${nodeName(node)}: ${lack}`;
+  const successor = nounOf(former.successor);
+  const isHere = own === undefined || own.id === former.node.id;
+  const excluded = own && `a constraint excludes that node, and ${nodeName(own)}`;
+  const stop = task.slot === undefined ? "stop the service" : "scale the service to 0";
+  const copy = `To keep the new one, ${stop} and copy the files there`;
+  switch (lackOf(snapshot, task, former)) {
+    case "several":
+      return {
+        lack: `several nodes have files in ${successor}`,
+        step: `${copy}. Then give the service a constraint for that node.`,
+      };
+    case "earlier":
+      return {
+        lack: `${isHere ? successor : excluded} has only its earlier files`,
+        step: `${copy}. Then give up the other copy, as follows.`,
+      };
+    default:
+      return {
+        lack: isHere
+          ? `${successor} has taken its place, and has no files`
+          : `${excluded} has no files`,
+        step: `${copy}.`,
+      };
+  }
 }
 
 function wayBack({ volume, node, successor }: FormerCopy): string {
