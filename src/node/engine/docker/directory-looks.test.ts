@@ -1,8 +1,10 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
+import { once } from "node:events";
 import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import fs, { stat, writeFile } from "node:fs/promises";
 import { syncBuiltinESMExports } from "node:module";
+import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
@@ -60,6 +62,9 @@ test("a look tells files from none, and shared storage from a disk", async (t) =
   for (const name of ["file", "full/sub/rows"]) writeFileSync(join(root, name), "");
   symlinkSync(join(root, "nfs/deep"), join(root, "link"));
   symlinkSync("empty/../full", join(root, "relative"));
+  const server = createServer().listen(join(root, "made/app.sock"));
+  t.after(() => server.close());
+  await once(server, "listening");
   symlinkSync("loop", join(root, "loop"));
   const types = {
     nfs: "nfs4",

@@ -167,13 +167,13 @@ function mountOf(path: string, mounts: MountTable): { mountPoint: string; type: 
   return { mountPoint, type: mountPoint === "/" ? "" : (mounts.get(mountPoint) ?? "") };
 }
 
-/** Empty directories are no files, because users prepare a new disk with them. A mount below the path may have some. */
+/** Empty directories are no files, because users prepare a new disk with them. Sockets and pipes hold no data. A mount below the path may have some. */
 async function hasFiles(path: string, mounts: MountTable): Promise<boolean> {
   const directories = [path];
   for (const directory of directories) {
     for await (const entry of await opendir(directory, { bufferSize: 2 })) {
       const below = posix.join(directory, entry.name);
-      if (entry.name === "lost+found") continue;
+      if (entry.name === "lost+found" || entry.isSocket() || entry.isFIFO()) continue;
       if (!entry.isDirectory() || mounts.has(below)) return true;
       if (directories.push(below) > EMPTY_DIRECTORIES_MAX) return true;
     }
