@@ -20,6 +20,6 @@ export function twoWriterWarnings(
     .map(([step]) => step);
   if (shared.length === 0 || steps.length === 0) return [];
   const volumes = shortList(shared, ", ", NAMED_MAX);
-  const problem = `with the ${steps.join(" and ")} order start-first, the old and the new task write to volume ${volumes} at the same time, which damages a database whose image declares no VOLUME there`;
+  const problem = `with the ${steps.join(" and ")} order start-first, the old and the new task write to volume ${volumes} at the same time, which damages a database. Only the sole writer of a mount at its image's VOLUME always stops first`;
   return [{ problem, fix: "Use stop-first, unless the program allows two writers." }];
 }
