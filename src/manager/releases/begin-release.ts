@@ -43,7 +43,8 @@ export function beginRelease(tx: Transaction, written: Written): Release {
   if (last === undefined) recordFirstState(tx, written);
   else if (wayBackOf(last) !== undefined)
     putRelease(tx, { ...last, state: replacedState(last, now, { release: number }) });
-  const state = { kind: "under way", way: wayBack(tx, written, last && wayBackOf(last)) } as const;
+  const inherited = last && last.state.kind !== "good" ? wayBackOf(last) : undefined;
+  const state = { kind: "under way", way: wayBack(tx, written, inherited) } as const;
   const release = { ...origin, stack, number, createdAt: now, specs, choices, state };
   putRelease(tx, release);
   return release;

@@ -2,6 +2,7 @@
 import type { Clock, Timer } from "../../base/clock.ts";
 import { Reconciler, type Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
+import { isJob } from "../../shared/cluster/objects.ts";
 import {
   deleteRelease,
   isReleaseRecord,
@@ -13,12 +14,15 @@ import {
   wayBackOf,
 } from "../store/records/releases.ts";
 import type { Change, Store, Transaction } from "../store/store.ts";
-import { judgeRelease } from "./judge-release.ts";
+import { judgeRelease, type Verdict } from "./judge-release.ts";
 import { servicesOfStack } from "./running-release.ts";
+import { PROVEN_AFTER_MS } from "./service-failure.ts";
 import { undoRelease } from "./undo.ts";
 
 /** A release without a final result is judged at this interval, because time alone can prove a task. */
 const JUDGE_MS = 500;
+/** Nobody waits for a good release, so it is judged less often. */
+const WATCH_MS = 5_000;
 
 export interface ReleaseKeeperComponents {
   readonly store: Store;
@@ -66,8 +70,9 @@ export class ReleaseKeeper implements Startable {
     );
     for (const [stack] of stacks) await this.#settle(stack);
     this.#timer?.cancel();
+    const isAwaited = stacks.some(([, releases]) => releases.at(-1)?.state.kind !== "good");
     if (stacks.length > 0)
-      this.#timer = this.#clock.timer("judge releases", JUDGE_MS, () =>
+      this.#timer = this.#clock.timer("judge releases", isAwaited ? JUDGE_MS : WATCH_MS, () =>
         this.#reconciler.markDirty(),
       );
   }
@@ -76,7 +81,7 @@ export class ReleaseKeeper implements Startable {
   async #settle(stack: string): Promise<void> {
     try {
       const ended = await this.#store.update((tx) => settleStack(tx, stack, this.#clock.now()));
-      if (ended === undefined) return;
+      if (ended === undefined || (ended.state.kind === "good" && !ended.state.way)) return;
       const { number: release, state } = ended;
       const failure = state.kind === "failed" && {
         service: state.failure.service,
@@ -114,12 +119,17 @@ function nextState(tx: Transaction, release: Release, nowMs: number): ReleaseSta
   if (way === undefined) return undefined;
   const verdict = judgeRelease(tx, release, way, nowMs);
   const at = new Date(nowMs).toISOString();
+  const { state } = release;
+  if (state.kind === "good" && !isLateCrash(release, verdict)) {
+    const isOver = verdict.kind === "replaced" || nowMs - Date.parse(state.at) > PROVEN_AFTER_MS;
+    return isOver ? { kind: "good", at: state.at } : undefined;
+  }
   switch (verdict.kind) {
     case "under way":
     case "canary":
       return undefined;
     case "good":
-      return { kind: "good", at };
+      return { kind: "good", at, way };
     case "replaced":
       return replacedState(release, at, { service: verdict.service });
     case "failed": {
@@ -135,13 +145,19 @@ function nextState(tx: Transaction, release: Release, nowMs: number): ReleaseSta
   }
 }
 
-/** The final state of a release whose services have another writer. A failed one stays failed. */
+/** A job's later run is not part of its release. */
+function isLateCrash({ specs }: Release, verdict: Verdict): boolean {
+  if (verdict.kind !== "failed" || !verdict.undoes) return false;
+  return specs.some((spec) => spec.name === verdict.failure.service && !isJob(spec));
+}
+
+/** The final state of a release whose services have another writer. A good or failed one keeps its result. */
 export function replacedState(
   { state }: Release,
   at: string,
   by: Extract<ReleaseState, { readonly kind: "replaced" }>["by"],
 ): ReleaseState {
-  if (state.kind !== "failed") return { kind: "replaced", at, by };
+  if (state.kind !== "failed" && state.kind !== "good") return { kind: "replaced", at, by };
   const { way: _way, ...final } = state;
   return final;
 }

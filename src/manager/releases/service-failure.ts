@@ -18,8 +18,8 @@ import type { Snapshot } from "../store/store.ts";
 
 /** A replica whose version has failed this often in a row fails its release. */
 const FAILURES_MAX = 3;
-/** This long after its update, a service's failures no longer count against a release that waits for another service. */
-const PROVEN_AFTER_MS = 10 * 60_000;
+/** This long after its update, a service's failures no longer count against its release. */
+export const PROVEN_AFTER_MS = 10 * 60_000;
 
 /** Whether the tasks run the service's spec, or have completed it. Problems of its routes and nodes do not count. */
 export function works(snapshot: Snapshot, service: Service, nowMs: number): boolean {

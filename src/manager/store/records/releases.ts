@@ -44,7 +44,12 @@ export interface ReleaseOrigin {
 
 export type ReleaseState =
   | { readonly kind: "under way"; readonly way: WayBack }
-  | { readonly kind: "good"; readonly at: string }
+  | {
+      readonly kind: "good";
+      readonly at: string;
+      /** Present in its first minutes, because a program may need longer to crash than its update was monitored. */
+      readonly way?: WayBack;
+    }
   | {
       readonly kind: "failed";
       readonly at: string;
