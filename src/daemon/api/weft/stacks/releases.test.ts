@@ -6,6 +6,7 @@ import { isCurrent, versionsOf } from "../../../../manager/store/queries/payload
 import { deleteRelease, releasesOf } from "../../../../manager/store/records/releases.ts";
 import type { PayloadKind } from "../../../../shared/cluster/objects.ts";
 import { isStopFirst } from "../../../../shared/cluster/services/update-config.ts";
+import { encodePack, packSource } from "../../../../shared/cluster/tasks/packs.ts";
 import { UNNAMED_LABEL } from "../../../../shared/cluster/volumes/project-mounts.ts";
 import { setPayload } from "../../payloads/payload-writes.ts";
 import { promoteCanary } from "../../services/canary-writes.ts";
@@ -65,6 +66,25 @@ describe("a failed release", () => {
     assert.equal(Reason, "shop_web: it has failed 3 times in a row");
     assert.ok(stack.cluster.store.view().get("task", Failure?.TaskID ?? ""), "its logs are gone");
   });
+
+  for (const [afterMinutes, results, version] of [
+    [0, "2 failed, 1 good *", "v1"],
+    [11, "2 good *, 1 good", "v2"],
+  ] as const) {
+    it(`has ${version} if its crashes begin ${afterMinutes} minutes after its good result`, async () => {
+      await using stack = await ReleasedStack.start();
+      await stack.deploy([web("v1")]);
+      assert.equal((await stack.deploy([web("v2")])).Result, "good");
+      await stack.wait(afterMinutes * 60);
+      for (let crash = 0; crash < 3; crash++) {
+        for (const { id } of stack.cluster.running(stack.service("web").id))
+          await stack.cluster.endTask(id, "failed");
+        await stack.wait(20);
+      }
+      await stack.wait(60);
+      assert.deepEqual([stack.results, stack.running["web"]], [results, version]);
+    });
+  }
 
   it("leaves a service of other commands the volume that has taken its anonymous files", async () => {
     await using stack = await ReleasedStack.start();
@@ -375,6 +395,27 @@ describe("a rollback", () => {
     assert.deepEqual(contentOf(stack, "config"), ["one", "one"]);
     assert.deepEqual(contentOf(stack, "secret"), ["three", "three"]);
     assert.equal(versionsOf(stack.cluster.store.view(), "secret", "key").length, 1);
+  });
+
+  it("restores a project's directory, and keeps its present private files", async () => {
+    await using stack = await ReleasedStack.start();
+    const packOf = (page: string, key: string) =>
+      encodePack([
+        { kind: "directory", path: ".", mode: 0o755 },
+        { kind: "file", path: "key.pem", mode: 0o600, data: Buffer.from(key) },
+        { kind: "file", path: "page", mode: 0o644, data: Buffer.from(page) },
+      ]).toString("base64");
+    const container = {
+      Secrets: [{ SecretID: "x", SecretName: "conf.0", File: { Name: `${packSource("conf")}/0` } }],
+    };
+    for (const text of ["one", "two"]) {
+      const Secrets = [{ Name: "conf.0", Labels: STACK_LABELS, Data: packOf(text, text) }];
+      await stack.deploy([web(text, { container })], { Secrets });
+    }
+    await stack.rollBack();
+    const [part] = stack.service("web").spec.taskTemplate.containerSpec.secrets ?? [];
+    const { data } = stack.cluster.store.view().get("secret", part?.secretID ?? "")?.spec ?? {};
+    assert.deepEqual([stack.results, data], ["3 good *, 2 good, 1 good", packOf("one", "two")]);
   });
 
   it("goes back from the release that runs, also after 'weft secret set'", async () => {

@@ -8,18 +8,10 @@ import {
   isCurrent,
   PAYLOAD_KINDS,
   usersOf,
-  versionsOf,
 } from "../../../../manager/store/queries/payload-versions.ts";
 import type { Snapshot, Transaction } from "../../../../manager/store/store.ts";
-import type {
-  PayloadKind,
-  PayloadSpec,
-  Service,
-  ServiceSpec,
-} from "../../../../shared/cluster/objects.ts";
-import { sameValue } from "../../../../shared/cluster/same-value.ts";
+import type { Service, ServiceSpec } from "../../../../shared/cluster/objects.ts";
 import { stackOf } from "../../../../shared/cluster/services/start-order.ts";
-import { createPayload, updatePayload, validatePayload } from "../../payloads/payload-writes.ts";
 import { type ImageChoice, withPin, withStoredDigest } from "../../services/image-pins.ts";
 import { refuseIgnoredRestrictions } from "../../services/old-engines.ts";
 import { createService, updateService } from "../../services/service-writes.ts";
@@ -44,6 +36,7 @@ import {
   refusalsOf,
   withCurrentPayloads,
   writeEach,
+  writePayload,
 } from "./stack-writes.ts";
 
 /** A request, with what the manager has looked up before the transaction. */
@@ -115,15 +108,6 @@ function removeLogin(tx: Transaction, name: string): void {
 function fateOf({ inactive, prunes }: Deploy, { spec }: Service): PlannedService["Action"] {
   if (inactive.includes(spec.name)) return "inactive";
   return prunes ? "remove" : "left";
-}
-
-function writePayload(tx: Transaction, kind: PayloadKind, spec: PayloadSpec): void {
-  const stored = versionsOf(tx, kind, spec.name).find(isCurrent);
-  if (stored === undefined) {
-    validatePayload(kind, spec);
-    createPayload(tx, kind, spec);
-  } else if (!sameValue(stored.spec, spec))
-    updatePayload(tx, kind, { reference: stored.id, version: stored.version.index, spec });
 }
 
 /** The changed networks, and the replaced secrets and configs that no service mounts. */

@@ -36,6 +36,7 @@ import { type Answer, type ApiCall, param, readRequest } from "../../request/cal
 import { requireManager } from "../../request/manager.ts";
 import { createService, returnToSpec } from "../../services/service-writes.ts";
 import { changedSettings } from "./changed-settings.ts";
+import { withPresentPrivateFiles } from "./private-files.ts";
 import type { PlannedService } from "./stack-answers.ts";
 import { nowOf } from "./stack-deploys.ts";
 import {
@@ -48,7 +49,7 @@ import {
   writeEach,
 } from "./stack-writes.ts";
 
-const rollbackRequest = struct("weft.Rollback", {
+const rollbackRequest = struct("weft.RollbackRequest", {
   number: optional("Number", uint64),
   user: required("User", text, ""),
 });
@@ -93,11 +94,7 @@ export function planRollback(tx: Transaction, rollback: Rollback): Plan {
   const specs = target.specs.flatMap((old) => {
     const service = stored.get(old.name);
     if (!service && added.some((each) => renaming(earlier, each, old) === "other image")) return [];
-    const spec = specAfter(
-      earlier,
-      (service && lastRunOf(earlier, stack, service)) ?? old,
-      service,
-    );
+    const spec = specAfter(tx, (service && lastRunOf(earlier, stack, service)) ?? old, service);
     const Action = service ? stayOf(earlier, service, spec) : runsAtWrite(spec) && "job";
     if (Action) services.push({ Name: spec.name, Action });
     return Action ? [] : spec;
@@ -178,14 +175,10 @@ function lastRunOf(snapshot: Snapshot, stack: string, service: Service): Service
 }
 
 /** Secrets keep their present values, and an earlier `--force` restarts nothing again. */
-function specAfter(
-  snapshot: Snapshot,
-  old: ServiceSpec,
-  service: Service | undefined,
-): ServiceSpec {
+function specAfter(tx: Transaction, old: ServiceSpec, service: Service | undefined): ServiceSpec {
   const spec = withCurrentPayloads(
-    snapshot,
-    old,
+    tx,
+    service ? withPresentPrivateFiles(tx, old, service.spec) : old,
     (kind, reference) => kind === "config" || isProjectPart(reference),
   );
   if (service === undefined) return spec;

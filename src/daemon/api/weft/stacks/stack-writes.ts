@@ -14,11 +14,13 @@ import type { Snapshot, Transaction } from "../../../../manager/store/store.ts";
 import type {
   ContainerSpec,
   PayloadKind,
+  PayloadSpec,
   Service,
   ServiceSpec,
 } from "../../../../shared/cluster/objects.ts";
 import { sameValue } from "../../../../shared/cluster/same-value.ts";
 import { setChange } from "../../changes/changed-object.ts";
+import { createPayload, updatePayload, validatePayload } from "../../payloads/payload-writes.ts";
 import { type Answer, type ApiCall, param } from "../../request/call.ts";
 import { requireManager } from "../../request/manager.ts";
 import type { CommitAnswer, PlanAnswer, PlannedService } from "./stack-answers.ts";
@@ -162,6 +164,15 @@ export function withCurrentPayloads(
   }));
   const containerSpec = { ...container, ...defined({ secrets, configs }) };
   return { ...spec, taskTemplate: { ...spec.taskTemplate, containerSpec } };
+}
+
+export function writePayload(tx: Transaction, kind: PayloadKind, spec: PayloadSpec): void {
+  const stored = versionsOf(tx, kind, spec.name).find(isCurrent);
+  if (stored === undefined) {
+    validatePayload(kind, spec);
+    createPayload(tx, kind, spec);
+  } else if (!sameValue(stored.spec, spec))
+    updatePayload(tx, kind, { reference: stored.id, version: stored.version.index, spec });
 }
 
 export function byName(services: readonly PlannedService[]): readonly PlannedService[] {
