@@ -3,7 +3,11 @@ import { text } from "node:stream/consumers";
 import { InvalidParameterError, SystemError } from "../../base/errors.ts";
 import { CannotRunError, runProgram } from "../../base/process/program.ts";
 import { plainText } from "../../base/text/plain-text.ts";
-import type { PlanAnswer, PlanRequest } from "../../daemon/api/weft/stacks/stack-answers.ts";
+import type {
+  PlanAnswer,
+  PlanRequest,
+  ReleaseAnswer,
+} from "../../daemon/api/weft/stacks/stack-answers.ts";
 import { someOf } from "../../manager/causes/words.ts";
 import { buildImages, untag } from "../deploy/built-images.ts";
 import { type PlannedSource, withPlannedData } from "../deploy/cluster-data.ts";
@@ -107,6 +111,8 @@ export const deployCommand: Command = {
         askAboutReleases(options.host, `${pathOf(stack)}/${path}`, json);
       // A wrong file is refused before the build, which can take minutes.
       const plan = checked((await ask("plan", await requestOf(options, checking))) as PlanAnswer);
+      const releases = (await get(`${pathOf(stack)}/releases`)) as readonly ReleaseAnswer[];
+      if (source.isConverted && releases.length === 0) warn(conversionWarning(plan.Services));
       if (options["dry-run"]) {
         printPlan(checking, plan, built);
         return EXIT.well;
@@ -186,5 +192,4 @@ function checked(plan: PlanAnswer): PlanAnswer {
 function printPlan(source: PlannedSource, plan: PlanAnswer, unbuilt?: ReadonlySet<string>): void {
   print([...source.dataLines, `Stack: ${source.stack.name}`, ...planLines(plan, unbuilt)]);
   for (const warning of plan.Warnings) warn(`${plainText(warning)}\n`);
-  if (source.isConverted) warn(conversionWarning(plan.Services));
 }

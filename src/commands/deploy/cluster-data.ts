@@ -49,7 +49,7 @@ async function readClusterData(
   const images = [...new Set(writes.services.map(imageIn))];
   const loginOf = (image: string) =>
     writes.logins[String(writes.services.find((spec) => imageIn(spec) === image)?.["Name"])] ?? "";
-  const [stored, { Volumes }, found] = await Promise.all([
+  const [stored, { Volumes, Anonymous = {} }, found] = await Promise.all([
     ask(`/services?filters=${encodeURIComponent(filters)}`),
     ask("/weft/volumes") as Promise<VolumesAnswer>,
     Promise.all(
@@ -59,6 +59,7 @@ async function readClusterData(
   return {
     stored: listOf(stored).map((service) => recordOf(recordOf(service)["Spec"])),
     volumes: new Set(Volumes.map(({ Name }) => Name)),
+    anonymous: new Map(Object.entries(Anonymous)),
     imageVolumes: new Map(found.flatMap(({ image, paths }) => (paths ? [[image, paths]] : []))),
   };
 }
@@ -91,7 +92,7 @@ async function volumesOf(
     }
   }
   pull.warn(
-    `Warning: the manager lacks the image ${name}, so a VOLUME in it gets no name until a later deploy: ${reason}\n`,
+    `Warning: the manager lacks the image ${name}, so a VOLUME in it gets its name at the next deploy, after a task has found it: ${reason}\n`,
   );
   return undefined;
 }

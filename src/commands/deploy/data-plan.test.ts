@@ -6,7 +6,12 @@ import { type ClusterData, planData } from "./data-plan.ts";
 import { mountsIn } from "./written-services.ts";
 
 const NO_PATHS = { own: [], created: [] };
-const EMPTY: ClusterData = { stored: [], volumes: new Set(), imageVolumes: new Map() };
+const EMPTY: ClusterData = {
+  stored: [],
+  volumes: new Set(),
+  imageVolumes: new Map(),
+  anonymous: new Map(),
+};
 const POSTGRES = { ...EMPTY, imageVolumes: new Map([["postgres", ["/db/data/"]]]) };
 
 const service = (Mounts: readonly Json[] = [], Mode: Json = { Replicated: {} }) => ({
@@ -32,6 +37,11 @@ it("an image's VOLUME and a volume without a name get the same name for each rep
   assert.deepEqual(sourcesOf(service([volume("own", "/db")]), POSTGRES), ["own", name]);
   assert.deepEqual(sourcesOf(service([volume("own", "/db/data")]), POSTGRES), ["own"]);
   assert.match(sourcesOf(service([], { Global: {} }), POSTGRES).join(), /^shop_db-data-\w{6}$/);
+});
+
+it("a VOLUME that only a task has found gets that name too", () => {
+  const anonymous = new Map([["shop_db", ["/db/data"]]]);
+  assert.deepEqual(sourcesOf(service(), { ...EMPTY, anonymous }), sourcesOf(service(), POSTGRES));
 });
 
 it("a service keeps that volume while the manager lacks its image", () => {

@@ -23,6 +23,8 @@ export interface ClusterData {
   readonly volumes: ReadonlySet<string>;
   /** The paths of `VOLUME`, by image. It lacks an image that the manager does not have. */
   readonly imageVolumes: ReadonlyMap<string, readonly string[]>;
+  /** The paths of `VOLUME` that tasks have found without a mount, by the service's name. */
+  readonly anonymous: ReadonlyMap<string, readonly string[]>;
 }
 
 export interface DataPlan {
@@ -65,11 +67,13 @@ function nameOf({ Name }: Json): string {
 }
 
 /** Without the image, the service keeps the volumes that it has. */
-function imageVolumesOf(spec: Json, { imageVolumes, stored }: ClusterData): readonly string[] {
+function imageVolumesOf(
+  spec: Json,
+  { imageVolumes, anonymous, stored }: ClusterData,
+): readonly string[] {
   const before = stored.find((each) => nameOf(each) === nameOf(spec)) ?? {};
-  return (
-    imageVolumes.get(imageIn(spec)) ?? mountsIn(before).flatMap((it) => unnamedPathOf(it) ?? [])
-  );
+  const named = mountsIn(before).flatMap((it) => unnamedPathOf(it) ?? []);
+  return imageVolumes.get(imageIn(spec)) ?? [...named, ...(anonymous.get(nameOf(spec)) ?? [])];
 }
 
 function withCreatedPaths(spec: Json, { created }: ProjectPaths): Json {

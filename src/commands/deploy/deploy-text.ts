@@ -59,7 +59,7 @@ export function failureLines(
 /** The converter gives these settings other defaults than `docker stack deploy` does. */
 const CONVERTED_DEFAULTS = new Set(["restart_policy", "healthcheck"]);
 
-/** For the plan of a converted file. The cluster does not record which command has deployed a service. */
+/** For the first release of a converted file. The cluster does not record which command has deployed its services so far. */
 export function conversionWarning(services: readonly PlannedService[]): string {
   if (!services.some(({ Fields = [] }) => Fields.some((field) => CONVERTED_DEFAULTS.has(field))))
     return "";

@@ -31,6 +31,8 @@ export interface VolumesAnswer {
   readonly Volumes: readonly VolumeCopyAnswer[];
   /** Nodes that report no list. Only the volumes of their tasks are known. */
   readonly Unlisted: readonly string[];
+  /** By the service's name, the paths at which its tasks have found an image's `VOLUME` without a mount. */
+  readonly Anonymous?: Readonly<Record<string, readonly string[]>>;
 }
 
 /** The answer to `forget` and `return`. */

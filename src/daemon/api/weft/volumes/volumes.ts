@@ -55,8 +55,22 @@ export function listLocalVolumes({ context }: ApiCall): Answer {
       )
       .map(nodeName)
       .sort(),
+    Anonymous: anonymousPaths(snapshot),
   };
   return { status: 200, body };
+}
+
+function anonymousPaths(snapshot: Snapshot): Readonly<Record<string, readonly string[]>> {
+  const found = snapshot.list("task").filter(({ status }) => status?.findings?.imageVolume);
+  return Object.fromEntries(
+    Array.from(
+      Map.groupBy(found, ({ serviceAnnotations }) => serviceAnnotations.name),
+      ([name, tasks]) => [
+        name,
+        [...new Set(tasks.flatMap(({ status }) => status.findings?.imageVolume ?? []))],
+      ],
+    ),
+  );
 }
 
 function mentionsIn(snapshot: Snapshot): readonly Mention[] {
