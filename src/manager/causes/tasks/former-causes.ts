@@ -75,7 +75,8 @@ function lackWords(
         lack: `${isHere ? successor : excluded} has only its earlier files`,
         step: `${copy}. Then give up the other copy, as follows.`,
       };
-    default:
+    case "empty":
+    case undefined:
       return {
         lack: isHere
           ? `${successor} has taken its place, and has no files`
