@@ -363,7 +363,12 @@ test("a kept release's build survives a prune, and goes with the release", async
   const spec = { containerSpec: { image: name }, pinnedImage: OTHER };
   const createdAt = "2027-01-01T00:00:00Z";
   const release: Release = {
-    ...{ stack: "shop", number: 1, createdAt, user: "ada", files: [], choices: {} },
+    stack: "shop",
+    number: 1,
+    createdAt,
+    user: "ada",
+    files: [],
+    choices: {},
     specs: [makeService({ task: spec }).spec],
     state: { kind: "good", at: createdAt },
   };

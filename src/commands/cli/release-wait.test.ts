@@ -18,7 +18,12 @@ const service = (
   Deploy: "pending" | "done" | "failed",
   more: Partial<WhyService> = {},
 ): WhyService => ({
-  ...{ ID: "web", Name: "shop_web", Condition: "healthy", Summary: "", Restarts: 0, Causes: [] },
+  ID: "web",
+  Name: "shop_web",
+  Condition: "healthy",
+  Summary: "",
+  Restarts: 0,
+  Causes: [],
   Deploy,
   ...more,
 });

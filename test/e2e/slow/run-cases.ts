@@ -152,7 +152,7 @@ export function runCases(cluster: () => Swarm): void {
     assert.equal((await why()).code, 1);
     const script = "echo first > /data/row; echo up; until [ -e /go ]; do sleep 0.1; done";
     const client = await started("app", `${script}; echo second >> /data/row`);
-    await until(async () => /weft run is restoring volume files1/.test(await swarm.ps("app")), {
+    await until(async () => /'weft run' is restoring volume files1/.test(await swarm.ps("app")), {
       what: "the replica's wait",
       ...WAIT,
     });

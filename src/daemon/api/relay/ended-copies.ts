@@ -30,7 +30,7 @@ export async function refuseCopyOfEnded(
   const id = Id.slice(0, SHORT_ID_LENGTH);
   const path = new URLSearchParams(operation.query).get("path") ?? "";
   const member = posix.resolve("/", path).slice(1);
-  const exported = `'docker export ${id} | ${commandLine("tar", "-x", ...(member ? ["--", member] : []))}'`;
+  const exported = `'${commandLine("docker", "export", id)} | ${commandLine("tar", "-x", ...(member ? ["--", member] : []))}'`;
   const mounted = command("docker", "run", "--rm", "-it", "--volumes-from", id, "busybox");
   throw new ConflictError(
     `the task has ended, so its secrets and configs are deleted, and Docker cannot open the container without them. Its other files are still there. On ${hostname()}, ${exported} copies them, and ${mounted} shows those in volumes`,

@@ -56,7 +56,7 @@ export function requireEndOfRestores(
     const name = restored.find((each) =>
       mounts.some((mount) => directoryNameOf(task, node(), mount) === each),
     );
-    if (name !== undefined) throw new UnavailableError(`weft run is restoring ${nounOf(name)}`);
+    if (name !== undefined) throw new UnavailableError(`'weft run' is restoring ${nounOf(name)}`);
   }
 }
 
