@@ -35,7 +35,7 @@ test("a round of patches loses no row and no request", {
   );
   const rows = await writtenDatabase(swarm, swarm.host(2));
   await swarm.docker("node", "promote", "n2", "n3");
-  await new Guide(PAGE, lab).run("Check the cluster", "Keep databases with their data");
+  await new Guide(PAGE, lab).run("Check the cluster");
 
   for (const host of hosts) {
     const others = hosts.filter((each) => each !== host);

@@ -14,7 +14,7 @@ const SIZE = { nodes: 2, managers: 1 };
 const Image = "quick:latest";
 const Mounts = [{ Type: "bind", Source: "/srv", Target: "/srv" }];
 const STEP_MS = 10_000;
-const WAITS = /waits for its data: directory \/srv is empty on n1, and has its files on n2/;
+const WAITS = /waits for n2, which has its directory \/srv.*:ro.*weft\.failover\.after=0/;
 const LACKS = /runs without its data, which is in directory \/srv on n2/;
 
 async function written({ cluster, random, converge }: Stage, policy: string, Labels = {}) {
@@ -84,15 +84,13 @@ scenario("bind mounts: a replica that stays returns to its files", SIZE, async (
   await it.scale(2);
   await it.expect("n1,n2");
   await it.set(it.n2, "drain");
-  await it.expect("n1,n1");
+  await it.expect("n1", WAITS);
 });
 
 scenario("bind mounts: a replica that stays waits for a dead node", SIZE, async (stage) => {
   const it = await written(stage, "stay");
   it.n2.powerOff();
-  await it.wait(25_000);
-  await it.expect("", /waits up to 30s for its node.*weft\.failover\.after=0/);
-  await it.wait(30_000);
+  await it.wait(55_000);
   await it.expect("", WAITS);
   it.n2.powerOn();
   await it.wait(30_000);
@@ -111,24 +109,27 @@ scenario("bind mounts: a new constraint waits for the files or 'forget'", SIZE, 
   const it = await written(stage, "stay");
   await it.constrain("node.hostname==n1");
   await it.expect("n2", WAITS);
+  await it.scale(0);
   await it.forget();
+  await it.scale(1);
   await it.expect("n1");
 });
 
-for (const policy of ["stay", "leave"]) {
-  scenario(`bind mounts: a user's files are no problem with ${policy}`, SIZE, async (stage) => {
-    const it = await written(stage, policy);
-    it.n1.engine.setFiles("/srv", true);
-    await it.set(it.n2, "drain");
-    await it.update();
-    await it.expect("n1");
-  });
-}
+scenario("bind mounts: another host's files are no copy with leave", SIZE, async (stage) => {
+  const it = await written(stage, "leave");
+  it.n1.engine.setFiles("/srv", true);
+  await it.set(it.n2, "drain");
+  await it.expect("n1", /^(?!.*move --from).*without its data: directory \/srv also exists on n2/);
+});
 
-scenario("bind mounts: a replica returns to its latest files", SIZE, async (stage) => {
+scenario("bind mounts: a replica takes another host's files on request", SIZE, async (stage) => {
   const it = await written(stage, "stay");
   it.n1.engine.setFiles("/srv", true);
   await it.set(it.n2, "drain");
+  await it.expect("", /waits for n2.*run 'weft volume return \/srv n1'/);
+  await stage.cluster.ask(it.n1, "POST", "/weft/volumes/return?volume=/srv&node=n1");
+  await it.wait();
+  await it.expect("n1");
   await it.set(it.n2, "active");
   await it.scale(0);
   await it.scale(1);
