@@ -208,8 +208,8 @@ function drainRemark(node: Node | undefined): string {
 }
 
 /** `first` is the step that makes the move possible. */
-function drainAdvice(node: Node | undefined, first: string): string {
-  const isMovable = node?.volumeClaims?.every(({ volume }) => isBoundPath(volume)) !== true;
+function drainAdvice(task: Task, node: Node | undefined, first: string): string {
+  const isMovable = !followedVolumesOf(task).every(({ name }) => isBoundPath(name));
   if (node?.spec.availability !== "drain" || !isMovable) return "";
   return ` To take the data along, ${first}, run ${command("weft", "volume", "move", "--from", nodeName(node))}, and drain again.`;
 }
@@ -285,7 +285,7 @@ function homeFix(snapshot: Snapshot, task: Task, home: Node): string {
     "active",
     referenceTo(snapshot, locationOf(home)),
   );
-  return `To start the task with its data, run ${activate}.${drainAdvice(home, "activate the node")}`;
+  return `To start the task with its data, run ${activate}.${drainAdvice(task, home, "activate the node")}`;
 }
 
 /** `otherCopyOffers` has the command for a copy that the new node lists. */
@@ -435,7 +435,7 @@ function wayBack(snapshot: Snapshot, task: Task, volume: string, place: VolumePl
     task.jobIteration === undefined
       ? `To return to the data, run ${choiceOf(snapshot, "return", { volume, place })} when ${condition}.`
       : `The next run returns to the data when ${condition}.`;
-  return `${way} Writes made meanwhile stay behind.${drainAdvice(node, "return first, delete the new copy")}`;
+  return `${way} Writes made meanwhile stay behind.${drainAdvice(task, node, "return first, delete the new copy")}`;
 }
 
 /** A task cannot give up the copy of another service. */
