@@ -60,7 +60,7 @@ function mergedPack(
   const { file } = first;
   const size = PAYLOAD_BYTES_MAX.secret;
   return Array.from({ length: Math.ceil(pack.length / size) }, (_, number) => {
-    const name = first.secretName.replace(/\d+$/, `${number}`);
+    const name = `${first.secretName.slice(0, first.secretName.lastIndexOf("."))}.${number}`;
     const data = pack.subarray(number * size, (number + 1) * size).toString("base64");
     writePayload(tx, "secret", { name, labels, data });
     return {
