@@ -30,7 +30,8 @@ export async function outcomeOnWeft({ shape, sequence }: Case): Promise<Outcome>
   await using explored = new ExploredCluster();
   const player = { shape: SHAPES[shape], name: SERVICE_NAME, number: 0, sequence };
   await explored.store.update((tx) => {
-    tx.put("cluster", makeCluster());
+    // The default policy departs from Docker Swarm on purpose: a database waits for its node.
+    tx.put("cluster", { ...makeCluster(), volumePolicy: "leave" });
     tx.put("network", makeNetwork());
     const unit = { discreteResourceSpec: { kind: resourceOf(player.number), value: 1 } };
     const description = { localVolumes: [], resources: { genericResources: [unit] } };
