@@ -12,14 +12,14 @@ import { someOf } from "../../manager/causes/words.ts";
 import { buildImages, untag } from "../deploy/built-images.ts";
 import { type PlannedSource, withPlannedData } from "../deploy/cluster-data.ts";
 import { conversionWarning, planLines, releaseLine } from "../deploy/deploy-text.ts";
-import { filesOf } from "../deploy/release-origin.ts";
+import { releaseFilesOf } from "../deploy/release-origin.ts";
 import { readSource, type Source } from "../deploy/stack-source.ts";
 import { askDaemon, daemonName, dockerEnvironment } from "./ask-daemon.ts";
 import type { Command } from "./command.ts";
 import { MISSING_CLI } from "./connection/docker-cli.ts";
 import { privateDirectory } from "./connection/private-directory.ts";
 import { commitOf } from "./git-commit.ts";
-import { MANAGER_HOST_OPTION } from "./options/common-options.ts";
+import { MANAGER_HOST_OPTION, RELEASE_WAIT_OPTION } from "./options/common-options.ts";
 import { COMPOSE_OPTIONS } from "./options/compose-options.ts";
 import { type OptionTable, type OptionValues, readOptions, splitWords } from "./options/options.ts";
 import { askAboutReleases, Ending, ownUser, withoutRefusals } from "./release-requests.ts";
@@ -55,12 +55,7 @@ const OPTIONS = {
     kind: "boolean",
     help: "only check, and list the changes with the converter's notes",
   },
-  wait: {
-    kind: "string",
-    value: "DURATION",
-    default: "5m",
-    help: "wait at most this long for the verdict",
-  },
+  wait: RELEASE_WAIT_OPTION,
   host: MANAGER_HOST_OPTION,
 } as const satisfies OptionTable;
 type Options = OptionValues<typeof OPTIONS>;
@@ -155,7 +150,7 @@ async function requestOf(options: Options, source: Source): Promise<PlanRequest>
   const { networks, secrets, configs, services, logins } = source.writes;
   if (services.length === 0)
     throw new InvalidParameterError("the file has no service, or only those of other profiles");
-  const { directory, names } = filesOf(source.files);
+  const { directory, names } = releaseFilesOf(source.files);
   return {
     Networks: networks,
     Secrets: secrets,

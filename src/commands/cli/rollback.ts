@@ -3,7 +3,7 @@ import type { PlanAnswer, RollbackRequest } from "../../daemon/api/weft/stacks/s
 import { planLines, releaseLine } from "../deploy/deploy-text.ts";
 import type { Command } from "./command.ts";
 import { dockerLine } from "./help/unknown-command.ts";
-import { MANAGER_HOST_OPTION } from "./options/common-options.ts";
+import { MANAGER_HOST_OPTION, RELEASE_WAIT_OPTION } from "./options/common-options.ts";
 import { type OptionTable, readOptions, splitWords } from "./options/options.ts";
 import { askAboutReleases, Ending, ownUser, withoutRefusals } from "./release-requests.ts";
 import { followRelease, pathOf, print } from "./release-wait.ts";
@@ -13,12 +13,7 @@ import { UsageError } from "./usage-error.ts";
 
 const OPTIONS = {
   "dry-run": { kind: "boolean", help: "only check, and list the changes" },
-  wait: {
-    kind: "string",
-    value: "DURATION",
-    default: "5m",
-    help: "wait at most this long for the verdict",
-  },
+  wait: RELEASE_WAIT_OPTION,
   host: MANAGER_HOST_OPTION,
 } as const satisfies OptionTable;
 

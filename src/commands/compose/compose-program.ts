@@ -70,17 +70,42 @@ export function projectFlags(options: ComposeOptions): readonly string[] {
   return keys.flatMap((key) => [options[key] ?? []].flat().map((one) => `--${key}=${one}`));
 }
 
+type ConfigInit = Pick<ProgramInit, "environment"> & { readonly flags?: readonly string[] };
+
 /** `input`: the file `-`. `warnings`: Compose's own, as for an unset variable. */
 export async function readProject(
+  program: ComposeProgram,
+  options: ComposeOptions,
+  input: string,
+  init: ConfigInit = {},
+): Promise<{ readonly project: Json; readonly warnings: string }> {
+  const { stdout, stderr } = await runConfig(program, options, input, ["--format", "json"], init);
+  return { project: parseProject(stdout), warnings: stderr };
+}
+
+/** The keys of the services of all profiles. Empty for a project without profiles. */
+export async function servicesOfAllProfiles(
+  program: ComposeProgram,
+  options: ComposeOptions,
+  input: string,
+): Promise<readonly string[]> {
+  const list = async (profile: readonly string[], flag: string) => {
+    const { stdout } = await runConfig(program, { ...options, profile }, input, [flag]);
+    return stdout.split("\n").filter((line) => line !== "");
+  };
+  const profiles = await list(options.profile, "--profiles");
+  return profiles.length === 0 ? [] : await list(profiles, "--services");
+}
+
+/** Runs `docker compose config`. `flags` precede that word, and `output` follows it. */
+async function runConfig(
   { command: [name, ...words], environment }: ComposeProgram,
   options: ComposeOptions,
   input: string,
-  {
-    flags = [],
-    ...init
-  }: Pick<ProgramInit, "environment"> & { readonly flags?: readonly string[] } = {},
-): Promise<{ readonly project: Json; readonly warnings: string }> {
-  const args = [...words, ...projectFlags(options), ...flags, "config", "--format", "json"];
+  output: readonly string[],
+  { flags = [], ...init }: ConfigInit = {},
+): Promise<{ readonly stdout: string; readonly stderr: string }> {
+  const args = [...words, ...projectFlags(options), ...flags, "config", ...output];
   const { status, stdout, stderr } = await runProgram(name, args, {
     environment,
     ...init,
@@ -88,7 +113,7 @@ export async function readProject(
     deadlineMs: DEADLINE_MS,
   });
   if (status !== 0) throw new SystemError(`Docker Compose failed: ${stderr.trim()}`);
-  return { project: parseProject(stdout), warnings: stderr };
+  return { stdout, stderr };
 }
 
 /** Compose does not print the variables behind secrets. It does print those of a service, from the same `.env`. */

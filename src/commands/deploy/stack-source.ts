@@ -1,7 +1,7 @@
 /** Turns the user's files into a stack, and learns the writes of its deploy. Nothing changes in the cluster. */
 import { replaceFile } from "../../base/disk/files.ts";
 import { InvalidParameterError } from "../../base/errors.ts";
-import { findCompose } from "../compose/compose-program.ts";
+import { findCompose, servicesOfAllProfiles } from "../compose/compose-program.ts";
 import { convertFiles, type FilesInit } from "../compose/convert-files.ts";
 import { formatStack } from "../compose/escapes.ts";
 import { formatFindings } from "../compose/finding-text.ts";
@@ -10,7 +10,6 @@ import { filesOf, refuseUnnamedOverride } from "../compose/read-files.ts";
 import { type Build, builtImagesOf, withBuiltImages } from "./built-images.ts";
 import type { Writes } from "./cli-proxy.ts";
 import type { ProjectPaths } from "./data-plan.ts";
-import { servicesOfAllProfiles } from "./release-origin.ts";
 import { rehearse, type Stack, type Workplace } from "./stack-deploy.ts";
 import { isStackFile, projectNameOf, rehearseStackFile } from "./stack-files.ts";
 

@@ -42,6 +42,14 @@ export const MANAGER_HOST_OPTION = {
   help: "a manager's unix://PATH or ssh://HOST, instead of Docker's context",
 } as const satisfies OptionSpec;
 
+/** For commands that commit a release. */
+export const RELEASE_WAIT_OPTION = {
+  kind: "string",
+  value: "DURATION",
+  default: "5m",
+  help: "wait at most this long for the verdict",
+} as const satisfies OptionSpec;
+
 export const TABLE_FORMATS = ["table", "json"] as const;
 export const TABLE_FORMAT_OPTION = {
   kind: "string",
