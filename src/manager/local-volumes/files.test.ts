@@ -242,6 +242,21 @@ for (const mount of [DATA, BIND]) {
   });
 }
 
+test("a global service's copy on an excluded node does not replace its only copy", async () => {
+  await using it = await started(DATA, GLOBAL);
+  for (const id of ["n1", "n2"]) await it.report(id, "filled", FILES);
+  const refusal = () => {
+    const snapshot = it.cluster.store.view();
+    return removalRefusal(snapshot, snapshot.get("node", "n1") ?? assert.fail());
+  };
+  assert.equal(refusal(), undefined);
+  await it.cluster.updateService("db", (spec) => ({
+    ...spec,
+    taskTemplate: { ...spec.taskTemplate, placement: { constraints: ["node.id==n1"] } },
+  }));
+  assert.match(refusal() ?? "", /only copy of the data of db/);
+});
+
 test("a stopped replica of 0.8.0 returns to the bind mount that it has recorded", async () => {
   await using it = await started(BIND);
   await it.report("n1", "filled", FILES);

@@ -18,8 +18,8 @@ for (const [name, procedure] of Object.entries(PROCEDURES)) {
   }
 }
 
-test("at least 26 of the 38 procedures work as typed", () => {
+test("at least 28 of the 38 procedures work as typed", () => {
   const all = Object.values(PROCEDURES);
   assert.equal(all.length, 38);
-  assert.ok(all.filter(({ needs }) => needs === undefined).length >= 26);
+  assert.ok(all.filter(({ needs }) => needs === undefined).length >= 28);
 });
