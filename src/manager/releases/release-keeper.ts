@@ -21,7 +21,7 @@ import { undoRelease } from "./undo.ts";
 
 /** A release without a final result is judged at this interval, because time alone can prove a task. */
 const JUDGE_MS = 500;
-/** Nobody waits for a good release, so it is judged less often. */
+/** A good release is checked for late crashes at this interval. No command waits for that. */
 const WATCH_MS = 5_000;
 
 export interface ReleaseKeeperComponents {

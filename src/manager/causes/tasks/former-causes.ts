@@ -73,7 +73,7 @@ function lackWords(
     case "earlier":
       return {
         lack: `${isHere ? successor : excluded} has only its earlier files`,
-        step: `${copy}. Then give up the other copy, as follows.`,
+        step: `${copy}. Then run ${forgetOf(snapshot, former)}.`,
       };
     case "empty":
     case undefined:
