@@ -4,26 +4,16 @@ import { InvalidParameterError } from "../src/base/errors.ts";
 
 export const PARTS = [
   "paths",
-  "overlays",
   "scale",
-  "networks",
-  "neighbours",
   "control",
   "starts",
-  "deploys",
-  "costs",
   "updates",
   "images",
-  "volumes",
-  "exec",
   "drains",
   "https",
   "failures",
   "overload",
   "floating",
-  "lists",
-  "names",
-  "growth",
   "size",
   "managers",
   "idle",
@@ -50,29 +40,19 @@ export const USAGE = `Usage: node bench/main.ts [OPTIONS]
 
 Measures Weft on hosts of the lab. Needs root. Parts:
   paths       published ports, compared with plain routing and with proxies
-  overlays    containers on two hosts, compared with a bare VXLAN tunnel
   scale       thousands of services in one kernel
-  networks    thousands of overlay networks in one kernel
-  neighbours  a task's start and stop beside 50 and 200 containers in its overlay network
   control     joining, deploying and stopping, compared with Docker Swarm
   starts      CPU time for a task's start on two Docker Engines, compared with Docker Swarm
-  deploys     100 services at once on two Docker Engines, compared with Docker Swarm
-  costs       CPU time of docker service logs, and a crash's disk writes, compared with Docker Swarm
   updates     replacing a service's tasks, compared with Docker Swarm
   images      an image of 500 MB to one and to three nodes, compared with docker save | docker load
-  volumes     weft volume move of PostgreSQL with 1 GB, compared with a plain rsync
-  exec        data through docker exec to another node, compared with the task's own Engine
   drains      requests that an update loses, by protocol and server, compared with a stop signal at once
   https       host names: requests for each core, lost requests and changed routes, compared with Traefik and Caddy
   failures    hosts that crash or lose their network, compared with Docker Swarm
   overload    pauses, cut links, slow disks and little CPU time, compared with Docker Swarm
   floating    a floating address moves under clients, compared with keepalived
-  lists       docker service ls and ps in a large cluster
-  names       DNS answers
   size        10 and 30 real nodes with 100 services: a deploy, an update, crashes, and the cost at rest
   managers    three managers with 1,000 simulated nodes and 20,000 tasks
   idle        three managers at rest, and the loss of their leader, compared with Docker Swarm
-  growth      a manager with ten times as many services, nodes, ports, ...
   swarm       instructions for a request, compared with Docker Swarm, on emulated kernels of Debian 12 and 13
   encryption  instructions for an encrypted request, compared with Docker Swarm and plain WireGuard, on an emulated kernel
   wear        memory, descriptors, files and kernel objects over 3,000 starts of tasks

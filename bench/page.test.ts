@@ -4,7 +4,6 @@ import { test } from "node:test";
 import { chartCaption, fillPage, PAGE_TABLES, requireIdle } from "./page.ts";
 import { type Report, renderReport } from "./report.ts";
 
-const summary = { median: 5, spread: 0 } as never;
 const report: Report = {
   startedAt: "2026-01-02T03:04:05.000Z",
   seconds: 60,
@@ -18,7 +17,6 @@ const report: Report = {
     versions: { node: "v24" },
     busyBefore: 0,
   },
-  lists: { lists: [{ what: "service ls", answerMs: summary, cliMs: summary }] },
 };
 
 const updates = {
@@ -57,11 +55,6 @@ test("the emulator's table needs no idle machine", () => {
   const machine = { ...report.machine, busyBefore: 0.9 };
   requireIdle(machine, ["swarm", "encryption"]);
   assert.throws(() => requireIdle(machine, ["encryption", "idle"]), /need an idle machine/);
-});
-
-test("a table for developers is only printed", () => {
-  assert.equal(fillPage(markers("lists"), report), markers("lists"));
-  assert.match(renderReport(report), /service ls +5 ms/);
 });
 
 test("the page has no bounds or limits, and figures from the emulator do not name this machine", () => {

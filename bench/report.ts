@@ -2,37 +2,23 @@
 
 import type { ControlReport } from "./control/control.ts";
 import { renderControl } from "./control/table.ts";
-import type { CostsReport } from "./costs/costs.ts";
-import { renderCosts } from "./costs/table.ts";
 import type { DrainsReport } from "./drains/drains.ts";
 import { renderDrains } from "./drains/table.ts";
 import type { EncryptionReport } from "./encryption/encryption.ts";
 import { renderEncryption } from "./encryption/table.ts";
-import type { ExecReport } from "./exec/exec.ts";
-import { renderExec } from "./exec/table.ts";
 import type { FailuresReport } from "./failures/failures.ts";
 import { renderFailures } from "./failures/table.ts";
 import type { FloatingReport } from "./floating/floating.ts";
 import { renderFloating } from "./floating/table.ts";
-import type { GrowthReport } from "./growth/growth.ts";
-import { renderGrowth } from "./growth/table.ts";
 import type { HttpsReport } from "./https/https.ts";
 import { renderHttps } from "./https/table.ts";
 import type { IdleReport } from "./idle/idle.ts";
 import { renderIdle } from "./idle/table.ts";
 import type { ImagesReport } from "./images/images.ts";
 import { renderImages } from "./images/table.ts";
-import type { ListsReport } from "./lists/lists.ts";
-import { renderLists } from "./lists/table.ts";
 import { busyNotice, type MachineReport } from "./machine.ts";
 import type { ManagersReport } from "./managers/managers.ts";
 import { renderManagers } from "./managers/table.ts";
-import type { NamesReport } from "./names/names.ts";
-import { renderNames } from "./names/table.ts";
-import type { NeighboursReport } from "./neighbours/neighbours.ts";
-import { renderNeighbours } from "./neighbours/table.ts";
-import type { NetworksReport } from "./networks/networks.ts";
-import { renderNetworks } from "./networks/table.ts";
 import { PARTS, type Part } from "./options.ts";
 import type { OverloadReport } from "./overload/overload.ts";
 import { renderOverload } from "./overload/table.ts";
@@ -42,15 +28,12 @@ import type { ScaleReport } from "./scale/scale.ts";
 import { renderScale } from "./scale/table.ts";
 import type { SizeReport } from "./size/size.ts";
 import { renderSize } from "./size/table.ts";
-import type { DeploysReport } from "./starts/deploys.ts";
 import type { StartsReport } from "./starts/starts.ts";
-import { renderDeploys, renderStarts } from "./starts/table.ts";
+import { renderStarts } from "./starts/table.ts";
 import type { SwarmReport } from "./swarm/swarm.ts";
 import { renderSwarm } from "./swarm/table.ts";
 import { renderUpdates } from "./updates/table.ts";
 import type { UpdatesReport } from "./updates/updates.ts";
-import { renderVolumes } from "./volumes/table.ts";
-import type { VolumesReport } from "./volumes/volumes.ts";
 import { renderWear } from "./wear/table.ts";
 import type { WearReport } from "./wear/wear.ts";
 
@@ -60,26 +43,16 @@ export interface Report {
   readonly isQuick: boolean;
   readonly machine: MachineReport;
   readonly paths?: PathsReport;
-  readonly overlays?: PathsReport;
   readonly scale?: ScaleReport;
-  readonly networks?: NetworksReport;
-  readonly neighbours?: NeighboursReport;
   readonly control?: ControlReport;
   readonly starts?: StartsReport;
-  readonly deploys?: DeploysReport;
-  readonly costs?: CostsReport;
   readonly updates?: UpdatesReport;
   readonly images?: ImagesReport;
-  readonly volumes?: VolumesReport;
-  readonly exec?: ExecReport;
   readonly drains?: DrainsReport;
   readonly https?: HttpsReport;
   readonly failures?: FailuresReport;
   readonly overload?: OverloadReport;
   readonly floating?: FloatingReport;
-  readonly lists?: ListsReport;
-  readonly names?: NamesReport;
-  readonly growth?: GrowthReport;
   readonly size?: SizeReport;
   readonly managers?: ManagersReport;
   readonly idle?: IdleReport;
@@ -92,29 +65,19 @@ export interface Report {
 function renderParts(report: Report): readonly string[] {
   const parts = {
     paths: report.paths && renderPaths(report.paths),
-    overlays: report.overlays && renderPaths(report.overlays, "Overlays"),
     scale: report.scale && renderScale(report.scale),
-    networks: report.networks && renderNetworks(report.networks),
-    neighbours: report.neighbours && renderNeighbours(report.neighbours),
     control: report.control && renderControl(report.control),
     starts: report.starts && renderStarts(report.starts),
-    deploys: report.deploys && renderDeploys(report.deploys),
-    costs: report.costs && renderCosts(report.costs),
     updates: report.updates && renderUpdates(report.updates),
     images: report.images && renderImages(report.images),
-    volumes: report.volumes && renderVolumes(report.volumes),
-    exec: report.exec && renderExec(report.exec),
     drains: report.drains && renderDrains(report.drains),
     https: report.https && renderHttps(report.https),
     failures: report.failures && renderFailures(report.failures),
     overload: report.overload && renderOverload(report.overload),
     floating: report.floating && renderFloating(report.floating),
-    lists: report.lists && renderLists(report.lists),
-    names: report.names && renderNames(report.names),
     size: report.size && renderSize(report.size),
     managers: report.managers && renderManagers(report.managers),
     idle: report.idle && renderIdle(report.idle),
-    growth: report.growth && renderGrowth(report.growth),
     swarm: report.swarm && renderSwarm(report.swarm),
     encryption: report.encryption && renderEncryption(report.encryption),
     wear: report.wear && renderWear(report.wear),

@@ -7,19 +7,19 @@ test("each result is saved before the next part starts, and a failed part loses 
   const events: unknown[] = [];
   const part = (name: string) => async () => {
     events.push(name);
-    if (name === "names") throw new Error("dnsperf is missing");
+    if (name === "https") throw new Error("h2load is missing");
     return name.length;
   };
-  const names = ["paths", "lists", "names", "growth"];
+  const names = ["paths", "scale", "https", "idle"];
   const run = await runParts(
     Object.fromEntries(names.map((name) => [name, part(name)])) as never,
-    parseOptions(["--only", "growth", "--only", "names", "--only", "lists"]),
+    parseOptions(["--only", "idle", "--only", "https", "--only", "scale"]),
     { part() {}, step() {}, end() {} },
     (result) => events.push(result),
   );
-  assert.deepEqual(events, ["lists", { lists: 5 }, "names", "growth", { growth: 6 }]);
+  assert.deepEqual(events, ["scale", { scale: 5 }, "https", "idle", { idle: 4 }]);
   assert.deepEqual(run, {
-    results: { lists: 5, growth: 6 },
-    errors: ["the part names failed: dnsperf is missing"],
+    results: { scale: 5, idle: 4 },
+    errors: ["the part https failed: h2load is missing"],
   });
 });

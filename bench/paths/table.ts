@@ -1,11 +1,11 @@
-/** The parts "paths" and "overlays" as tables: one for each load, every path next to its baseline. */
+/** The part "paths" as tables: one for each load, every path next to its baseline. */
 import { type Column, figure, ratio, renderTable, spreadOf } from "../table.ts";
 import type { LoadResult, PathResult } from "./measure.ts";
 import type { PathsReport } from "./paths.ts";
 
-export function renderPaths({ rounds, loads, notes }: PathsReport, title = "Paths"): string {
+export function renderPaths({ rounds, loads, notes }: PathsReport): string {
   const intro = [
-    `${title}: medians of ${rounds} interleaved rounds; ± is half the distance between the quartiles.`,
+    `Paths: medians of ${rounds} interleaved rounds; ± is half the distance between the quartiles.`,
     "÷ base: divided by the baseline in the same round. For CPU time, less is better.",
   ];
   return [intro.join("\n"), ...loads.map(renderLoad), ...notes].join("\n\n");

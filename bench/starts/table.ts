@@ -1,6 +1,5 @@
-/** The parts "starts" and "deploys" as tables. Pure. */
-import { figure, milliseconds, ratio, renderTable } from "../table.ts";
-import type { DeploysReport } from "./deploys.ts";
+/** The part "starts" as a table. Pure. */
+import { figure, ratio, renderTable } from "../table.ts";
 import { type StartsReport, TASK_KINDS, type TaskKind } from "./starts.ts";
 
 const TITLES: Readonly<Record<TaskKind, string>> = {
@@ -29,25 +28,6 @@ export function renderStarts({ starts, engines }: StartsReport): string {
   );
   return [
     `Starts: CPU time of the whole host for one task in ms, mean of ${starts}`,
-    "",
-    renderTable(columns, rows),
-  ].join("\n");
-}
-
-export function renderDeploys({ services, deploys }: DeploysReport): string {
-  const columns = [
-    { title: "Engine", align: "left" as const },
-    { title: "", align: "left" as const },
-    ...["created", "all running", "CPU time", "Weft's own share"].map((title) => ({ title })),
-  ];
-  const rows = deploys.map(({ version, kind, createdMs, runningMs, cpu }) => [
-    version,
-    kind,
-    ...[createdMs, runningMs, cpu.wholeMs].map(milliseconds),
-    kind === "Weft" ? milliseconds(cpu.ownMs) : "",
-  ]);
-  return [
-    `Deploys: ${services} services with a published port at once, on three hosts`,
     "",
     renderTable(columns, rows),
   ].join("\n");

@@ -22,7 +22,7 @@ const INSTALL = "Install the package libnftables1 (Debian, Ubuntu) or nftables (
 export const OUTPUT_JSON = 1 << 4;
 export const OUTPUT_TERSE = 1 << 11;
 /** The kernel cleans up for about 15 ms after a transaction. Closing a netfilter socket before that blocks. */
-export const CLOSE_AFTER_MS = 100;
+const CLOSE_AFTER_MS = 100;
 
 export interface Command {
   readonly text: string;
