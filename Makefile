@@ -1,6 +1,6 @@
 # `make demo` and `make test` do their own set-up; everything else is in docs/internals/hacking.md.
 .DEFAULT_GOAL := help
-.PHONY: lint lint-lua types help setup service deps build deb rpm tarball release cluster demo test test-slow hosts release-check search machines check sim sim-gossip lab bench kernel soak chaos migration clean
+.PHONY: lint lint-lua types help setup service deps build deb rpm tarball release cluster demo test release-check search check lab bench clean
 
 # The Node.js that the project pins, and its tools; a shell that became root by su lacks the system's.
 export PATH := $(CURDIR)/node_modules/.bin:$(PATH):/usr/sbin:/sbin
@@ -45,9 +45,11 @@ cluster: ## install or upgrade Weft over SSH: make cluster HOSTS='root@n1 root@n
 demo: setup ## three hosts form a cluster, publish a service, and every host answers (root)
 	@bin/weft demo
 
-test: ## format, lint, types, unit tests, kernel tests, real hosts; SUITES=slow runs the rest of CI (root)
+test: ## format, lint, types, unit tests, kernel tests, real hosts; SUITES=slow runs only the rest of CI (root)
 	@scripts/setup.sh $(if $(filter slow,$(SUITES)),slow,test)
+ifneq ($(SUITES),slow)
 	@$(MAKE) --no-print-directory --jobs=2 --output-sync lint lint-lua types
+endif
 	@node test/run.ts $(SUITES)
 
 lint types:
@@ -75,43 +77,3 @@ bench: ## measure performance: make bench PART='paths control' BENCH=--quick (ro
 
 clean: ## remove what was built here
 	rm -rf dist .weft-lab
-
-# The targets of earlier releases. `test`, `release-check` and `search` include their tests.
-
-test-slow:
-	@scripts/setup.sh slow
-	@node test/run.ts slow
-
-machines:
-	@scripts/setup.sh machines
-	@node test/runs/main.ts release-check machines
-
-migration: setup
-	@node test/run.ts migration
-
-hosts:
-	@scripts/setup.sh test
-	@test/run-releases.sh $(RELEASES)
-
-kernel: setup
-	@KERNELS='$(KERNELS)' test/kernel/run.sh $(FILES)
-
-soak:
-	@scripts/setup.sh soak
-	@node --disable-warning=ExperimentalWarning test/soak/main.ts $(SOAK)
-
-chaos: setup
-	@node --test --test-concurrency=1 'test/chaos/*.test.ts'
-	@node --disable-warning=ExperimentalWarning test/chaos/main.ts $(CHAOS)
-
-sim: deps
-ifeq ($(REPLAY)$(SHAPES),)
-	@node test/sim/cluster/main.ts $(if $(SEED),--seed=$(SEED)) $(if $(SIZE),--size=$(SIZE)) \
-	  $(if $(filter-out 0 no false,$(KEEP_ROLES)),--keep-roles) $(if $(MINUTES),--minutes=$(MINUTES))
-endif
-ifeq ($(SEED)$(SIZE)$(KEEP_ROLES)$(MINUTES),)
-	@node test/sim/explorer/main.ts $(if $(REPLAY),--replay $(REPLAY),$(SHAPES))
-endif
-
-sim-gossip: deps
-	@SIM_FACTOR=$${SIM_FACTOR:-10} node test/run.ts test/sim/*.test.ts

@@ -4,7 +4,7 @@
 #   setup.sh test     the same, and the packages that only tests need
 #   setup.sh slow     the same, and those of the slow tests
 #   setup.sh release  the same, and those of the release check
-#   setup.sh machines the same, and the emulator
+#   setup.sh machines the same, and the emulator of test/machines and test/kernel
 #   setup.sh soak     the same, and those of the soak
 #   setup.sh programs the same, and the programs of test/programs
 #   setup.sh search   the same, and those of all searches
@@ -61,7 +61,7 @@ main() {
     test) need_lab; install_packages "$required $test $(npm_package)"; install_docker_cli ;;
     slow) need_lab; install_packages "$required $test $slow"; install_docker_cli; install_tools ;;
     release) need_lab; install_packages "$required $test $slow $release"; install_docker_cli; install_tools ;;
-    machines) need_lab; install_packages "$required $machines $(npm_package)" ;;
+    machines) need_lab; install_packages "$required $machines $kernels $(npm_package)" ;;
     soak) need_lab; install_packages "$required $soak $(npm_package)"; install_docker_cli; install_proxies ;;
     programs) need_lab; install_packages "$required $programs $(npm_package)"; install_docker_cli ;;
     search) need_lab; install_packages "$required $test $slow $soak $programs $kernels"; install_docker_cli; install_proxies ;;

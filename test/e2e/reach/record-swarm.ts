@@ -2,7 +2,7 @@
  * Prints what arrives in Docker Swarm, as swarm.txt has it. Its mesh needs IPVS, so this runs in the emulator. With a clock
  * that counts instructions, the Engine's timeouts do not depend on the machine's load:
  *
- *     COUNTING=1 make kernel KERNELS=bookworm FILES=test/e2e/reach/record-swarm.ts | tr -d '\r' | sed -n 's/^REACH //p' >test/e2e/reach/swarm.txt
+ *     COUNTING=1 KERNELS=bookworm test/kernel/run.sh test/e2e/reach/record-swarm.ts | tr -d '\r' | sed -n 's/^REACH //p' >test/e2e/reach/swarm.txt
  */
 import { runOk } from "../../../src/lab/process.ts";
 import { Places } from "./places.ts";

@@ -10,11 +10,11 @@ test("a replay has its seed, its size and its roles", () => {
   });
 });
 
-test("a wrong value is refused with the name of make's variable", () => {
+test("a wrong value is refused with its flag", () => {
   const wrong = { seed: ["abc", "-1", "1.5"], minutes: ["1m", "-1", "0"], size: ["5", "3/5"] };
   for (const [flag, values] of Object.entries(wrong)) {
     for (const value of values) {
-      const message = new RegExp(`^${flag.toUpperCase()} .* not "${value}"$`);
+      const message = new RegExp(`^--${flag} .* not "${value}"$`);
       assert.throws(() => parseOptions([`--${flag}=${value}`]), { message });
     }
   }

@@ -1,4 +1,4 @@
-/** The command line of `make sim`. Messages name make's variable beside each flag. */
+/** The command line of `main.ts`. */
 import { parseArgs } from "node:util";
 import type { Size } from "./setup.ts";
 
@@ -25,10 +25,9 @@ export function parseOptions(args: string[]): Options {
   const options = { ...numbers, size: text, "keep-roles": { type: "boolean" } } as const;
   const { values } = parseArgs({ args, options });
   const minutes = Number(values.minutes ?? MINUTES);
-  if (!(minutes > 0))
-    throw new Error(`MINUTES (--minutes) needs a number above 0, not "${values.minutes}"`);
+  if (!(minutes > 0)) throw new Error(`--minutes needs a number above 0, not "${values.minutes}"`);
   return {
-    seed: wholeNumber("SEED (--seed)", values.seed),
+    seed: wholeNumber("--seed", values.seed),
     size: values.size === undefined ? undefined : parseSize(values.size),
     keepsRoles: values["keep-roles"] === true,
     from: wholeNumber("--from", values.from) ?? Math.floor(Math.random() * RANDOM_SEED_MAX),
@@ -47,5 +46,5 @@ function wholeNumber(name: string, given: string | undefined): number | undefine
 function parseSize(given: string): Size {
   const [nodes = 0, managers = 0] = /^\d+\/\d+$/.test(given) ? given.split("/").map(Number) : [];
   if (managers >= 1 && managers <= nodes) return { nodes, managers };
-  throw new Error(`SIZE (--size) needs the numbers of nodes and managers, as 5/3, not "${given}"`);
+  throw new Error(`--size needs the numbers of nodes and managers, as 5/3, not "${given}"`);
 }

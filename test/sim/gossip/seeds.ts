@@ -1,6 +1,6 @@
 /**
  * How many clusters are simulated. `make test` runs a quarter of those that each test names, but at least 25. A
- * fault in one of ten clusters escapes 25 seeds once in fourteen runs, and 125 seeds hardly ever. `make sim-gossip`
+ * fault in one of ten clusters escapes 25 seeds once in fourteen runs, and 125 seeds hardly ever. `SIM_FACTOR=10`
  * runs ten times as many as named, and the largest clusters.
  */
 import { messageOf } from "../../../src/base/errors.ts";
