@@ -6,11 +6,6 @@ import type { TaskID } from "../../base/ids.ts";
 import { CONFIRMATION_MS_MAX, LAST_TASK_MS_MAX } from "../../shared/mesh/stop-limits.ts";
 import type { Snapshot } from "../store/store.ts";
 
-/**
- * A restarted or upgraded daemon has a session again within this. Until then its kernel forwards connections as before.
- */
-export const REJOIN_MS_MAX = 5_000;
-
 export interface StopDelay {
   /** The first endpoint revision without the task among the live endpoints. */
   readonly revision: number;

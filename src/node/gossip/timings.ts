@@ -2,7 +2,7 @@
  * Intervals and timeouts of the protocol. docs/internals/decisions/0006 compares them with memberlist's and gives the
  * reasons. The simulation in test/sim checks them.
  */
-import { SUSPICION_MS_MIN } from "../../shared/mesh/gossip-limits.ts";
+import { SUSPICION_MS_MIN } from "../../shared/cluster/nodes/failure-times.ts";
 
 export interface Timings {
   /** One member is probed per interval. A probe without an answer by the end of the interval has failed. */

@@ -12,7 +12,7 @@ import { changeNetwork, removeFromNetwork } from "../../kernel/routes/change-net
 import { type NetworkChange, NetworkChangeError } from "../../kernel/routes/network-change.ts";
 import { type ListedAddress, RTPROT_KERNEL } from "../../kernel/routes/network-objects.ts";
 import { thisHost } from "../../kernel/routes/this-host.ts";
-import { HUNG_MS } from "../../shared/mesh/suspicion-times.ts";
+import { HUNG_MS } from "../../shared/cluster/nodes/failure-times.ts";
 import type { HeldAddress } from "./protocol.ts";
 
 /** The keeper renews its addresses at this interval. */

@@ -1,6 +1,6 @@
 /** Finds out whether the programs of a silent node still run, by asking its keeper. */
 import type { EndpointProbe } from "../../base/net/endpoint-probe.ts";
-import { HUNG_MS } from "./suspicion-times.ts";
+import { HUNG_MS } from "../cluster/nodes/failure-times.ts";
 
 export class KeeperWatch {
   readonly #probe: EndpointProbe;

@@ -1,6 +1,6 @@
 /** Rounds in which commands meet something else: an unhealthy task, a slow stop, other commands, a join or restarts. Clients connect meanwhile. */
 import type { Random } from "../../../src/base/random.ts";
-import { REJOIN_MS_MAX } from "../../../src/manager/dispatcher/delay-plan.ts";
+import { REJOIN_MS_MAX } from "../../../src/shared/cluster/nodes/failure-times.ts";
 import { servedPorts } from "./checks/convergence.ts";
 import type { Cluster } from "./cluster.ts";
 import type { Program } from "./edges/programs.ts";

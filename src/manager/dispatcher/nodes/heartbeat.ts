@@ -6,9 +6,10 @@
 import { crc32 } from "node:zlib";
 import {
   DEFAULT_HEARTBEAT_MS,
-  heartbeatMsOf,
-  patienceMsOf,
-} from "../../../shared/cluster/nodes/patience.ts";
+  GRACE_PERIODS,
+  PERIODS_PER_SETTING,
+} from "../../../shared/cluster/nodes/failure-times.ts";
+import { heartbeatMsOf, patienceMsOf } from "../../../shared/cluster/nodes/patience.ts";
 import type { ClusterSpec } from "../../../shared/cluster/objects.ts";
 import { findCluster } from "../../store/queries/finders.ts";
 import type { Store } from "../../store/store.ts";
@@ -22,9 +23,6 @@ export interface HeartbeatTiming {
   readonly patienceMs: number;
 }
 
-const PERIODS_PER_SETTING = 5;
-/** One heartbeat may be lost and the next one late. */
-const GRACE_PERIODS = 2.25;
 /**
  * The leading manager's own node is the same process. Its heartbeats only show that its session still works, so the
  * periods are longer by this factor.

@@ -1,47 +1,45 @@
 /**
  * Decides whether one node is alive, as a pure function from state and event to the next state and effects. If no heartbeat
- * arrives within `graceMs`, the manager probes the node's endpoints. If none answers, the node is unreachable. So is a
+ * arrives within `graceMs`, the manager probes the node's endpoints. If none answers, the node is suspected. So is a
  * node whose keeper hangs. Otherwise only its daemon is away, and the node keeps its tasks for as long as they answer.
  *
  *     alive ── no frame for graceMs, or dead in the gossip and no heartbeat on request ──▶ silent
  *     awaited ── no frame for patienceMs, or dead in the gossip ──▶ silent
  *     silent ── an endpoint answers ──▶ unknown
- *     silent, unknown ── no endpoint answers, or the keeper hangs ──▶ unreachable
- *     unreachable ── its host answers again ──▶ awaited
+ *     silent, unknown ── no endpoint answers, or the keeper hangs ──▶ suspected
+ *     suspected ── no sign of life for patienceMs, or no task is left ──▶ down
+ *     suspected, down ── its host answers again ──▶ awaited
  *     any ── a frame arrives ──▶ alive
  *
  * An `awaited` node has time to connect, because it has just joined, this manager has just begun to lead, or a network
- * partition has ended. An `unreachable` node loses its clients at once. It may only be paused, so it is stored as down
- * when it has shown no sign of life for `patienceMs`.
+ * partition has ended. A `suspected` node loses its clients at once. It may only be paused, so it keeps its tasks until it
+ * is `down`. In both phases the node is unreachable. `failure-times.ts` has the times.
  */
 import { isDeepStrictEqual } from "node:util";
 import { unreachable } from "../../../base/assert.ts";
 import type { TaskID } from "../../../base/ids.ts";
 import { PROBE_TIMEOUT_MS } from "../../../base/net/endpoint-probe.ts";
+import {
+  DEAD_RECONNECT_MS,
+  EARLY_ANSWERS_MS,
+  HEARTBEAT_ANSWER_MS,
+  HUNG_MS,
+  LATE_PERIODS,
+  PROBE_PAUSE_MS_MAX,
+  REJOIN_MS_MAX,
+  SUSPICION_MS_MIN,
+} from "../../../shared/cluster/nodes/failure-times.ts";
 import { STATUS_MESSAGES } from "../../../shared/cluster/stored-texts.ts";
-import { SUSPICION_MS_MIN } from "../../../shared/mesh/gossip-limits.ts";
-import { HUNG_MS } from "../../../shared/mesh/suspicion-times.ts";
-import { REJOIN_MS_MAX } from "../delay-plan.ts";
 import type { EndpointEvidence } from "../mesh/endpoint-state.ts";
 import type { HeartbeatTiming } from "./heartbeat.ts";
 import { type ProbeAnswers } from "./probe-round.ts";
 import { nextExpiry, withoutEnded, withoutExpired, withSuspected } from "./suspicions.ts";
 
-/** A live node answers a heartbeat request within this time, even if a TCP segment is lost and repeated. */
-const HEARTBEAT_ANSWER_MS = 500;
 /**
  * The time from the gossip's suspicion to the first probe of the endpoints, if the node has not sent the requested heartbeat. The
  * probes finish 50 ms before gossip can declare the node dead.
  */
 const EARLY_PROBE_MS = SUSPICION_MS_MIN - PROBE_TIMEOUT_MS - 50;
-/** Early probes that began longer ago are not used. */
-const FRESH_MS = 900;
-/** A living node that the other members have declared dead finds a new leader within this. */
-const DEAD_RECONNECT_MS = 2_000;
-/** A heartbeat is late after this many periods, since a busy host may delay it. */
-const LATE_PERIODS = 1.25;
-/** Clients depend on the probes of a silent node, so a long heartbeat period does not delay these. */
-const PROBE_PAUSE_MS_MAX = 1_000;
 const NEVER = Number.POSITIVE_INFINITY;
 
 export type Absence =
@@ -51,13 +49,13 @@ export type Absence =
 
 /** Times are milliseconds of `LivenessWorld.now`. Infinite ones are not set. */
 export interface Liveness extends EndpointEvidence {
-  readonly phase: "alive" | "awaited" | "silent" | "unknown" | "unreachable";
+  readonly phase: "alive" | "awaited" | "silent" | "unknown" | "suspected" | "down";
   /** The last frame, or the beginning of this manager's watch. */
   readonly lastFrameAt: number;
   /** The last answer to a probe. */
   readonly answeredAt: number;
-  /** Set while an unreachable node is only suspected: its message when it is down. */
-  readonly downMessage: string | undefined;
+  /** The message with which a suspected node becomes down. */
+  readonly downMessage: string;
   /** When the session of a living node ended. Its last frame may be a whole period older. */
   readonly closedAt: number;
   /** When this manager requested a heartbeat that has not come. */
@@ -77,7 +75,7 @@ export interface Liveness extends EndpointEvidence {
 /** Probes of all of a node's endpoints. */
 interface Round {
   readonly startedAt: number;
-  /** The round began at a suspicion. Its answers are kept, and count only if the node becomes silent. */
+  /** The round began at the gossip's suspicion. Its answers are kept, and count only if the node becomes silent. */
   readonly isEarly: boolean;
   readonly answers?: ProbeAnswers;
 }
@@ -97,7 +95,7 @@ export interface LivenessWorld {
 export type LivenessEvent =
   | { readonly kind: "tick" }
   /** The gossip suspects the node, or has declared it dead. */
-  | { readonly kind: "suspected" | "dead" }
+  | { readonly kind: "gossip suspects" | "dead" }
   /** The session has ended with the node's daemon, and perhaps with its host. */
   | { readonly kind: "closed" }
   /** Another node has connected, so this manager may have been cut off itself. */
@@ -133,8 +131,8 @@ const FIRST_PHASE = {
   alive: "alive",
   awaited: "awaited",
   ready: "awaited",
-  unreachable: "unreachable",
-  hung: "unreachable",
+  unreachable: "down",
+  hung: "down",
 } as const;
 
 const NOTHING: ReadonlySet<TaskID> = new Set();
@@ -145,11 +143,11 @@ export function begin(
   { answering = NOTHING, lost = NOTHING, suspicions = new Map(), isSuspected = false }: Known = {},
 ): Liveness {
   return {
-    phase: FIRST_PHASE[beginning],
+    phase: isSuspected ? "suspected" : FIRST_PHASE[beginning],
     isHung: beginning === "hung",
     lastFrameAt: now,
     answeredAt: -NEVER,
-    downMessage: isSuspected ? FAILURE_WHILE_UNKNOWN : undefined,
+    downMessage: FAILURE_WHILE_UNKNOWN,
     closedAt: -NEVER,
     requestedAt: NEVER,
     deadAt: NEVER,
@@ -187,8 +185,8 @@ export function nextDeadline(state: Liveness, timing: HeartbeatTiming): number {
   );
 }
 
-function isUnsuspected({ phase, requestedAt }: Liveness): boolean {
-  return phase === "alive" && requestedAt === NEVER;
+export function isUnreachable({ phase }: Liveness): boolean {
+  return phase === "suspected" || phase === "down";
 }
 
 export function isLate(state: Liveness, now: number, { periodMs }: HeartbeatTiming): boolean {
@@ -202,15 +200,15 @@ export function expectedUntil(
   rejoinMs: number,
 ): number | undefined {
   const { phase, lastFrameAt, closedAt } = state;
-  if (phase === "unreachable") return undefined;
+  if (isUnreachable(state)) return undefined;
   const rejoinAt = Math.max(lastFrameAt, closedAt) + rejoinMs;
   // An awaited node may be in the longest pause between two attempts, and the next one may call another manager.
   return phase === "alive" ? rejoinAt : Math.max(rejoinAt, lastFrameAt + patienceMs);
 }
 
 /** Whether nothing of the node has answered the last probes. */
-export function isHostAway({ phase, lost, answering }: Liveness): boolean {
-  return phase === "unreachable" || (lost.size > 0 && answering.size === 0);
+export function isHostAway(state: Liveness): boolean {
+  return isUnreachable(state) || (state.lost.size > 0 && state.answering.size === 0);
 }
 
 /** Whether the node has probes that `peer connected` discards. */
@@ -220,8 +218,7 @@ export function hasDoubtfulProbes({ phase, round, lost, isHung }: Liveness): boo
 
 /** Whether the node is unreachable, and fell silent at about the same time as the other one. */
 export function isAwayTogether(node: Liveness, other: Liveness, timing: HeartbeatTiming): boolean {
-  const isAway = node.phase === "unreachable";
-  return isAway && Math.abs(node.lastFrameAt - other.lastFrameAt) <= timing.graceMs;
+  return isUnreachable(node) && Math.abs(node.lastFrameAt - other.lastFrameAt) <= timing.graceMs;
 }
 
 /**
@@ -233,8 +230,8 @@ export function shortSilenceMs(
   now: number,
   { patienceMs }: HeartbeatTiming,
 ): number | undefined {
-  const { phase, lastFrameAt, closedAt, downMessage } = state;
-  if (downMessage !== undefined) return now - silentSince(state);
+  const { phase, lastFrameAt, closedAt } = state;
+  if (phase === "suspected") return now - silentSince(state);
   const isPaused = (phase === "silent" || phase === "unknown") && closedAt < lastFrameAt;
   return isPaused && now - lastFrameAt < patienceMs ? now - lastFrameAt : undefined;
 }
@@ -247,8 +244,8 @@ export function step(state: Liveness, event: LivenessEvent, world: LivenessWorld
   switch (event.kind) {
     case "tick":
       return tick(state, world);
-    case "suspected":
-      return suspect(state, world.now);
+    case "gossip suspects":
+      return requestHeartbeat(state, world.now);
     case "dead":
       return declareDead(state, world.now);
     case "closed":
@@ -296,14 +293,13 @@ function tick(state: Liveness, world: LivenessWorld): LivenessStep {
     return world.hasMesh() ? probe(waiting, now) : only(waiting);
   }
   const due = { ...state, probeAt: NEVER };
-  const isDown = state.phase === "unreachable" && state.downMessage === undefined;
-  const endsProbing = isDown && now >= state.retryUntil && !world.isWaitedFor();
+  const endsProbing = state.phase === "down" && now >= state.retryUntil && !world.isWaitedFor();
   return endsProbing ? only(due) : probe(due, now, state.phase === "alive");
 }
 
 /** Requests a heartbeat, so that the answer arrives before the gossip declares the node dead. */
-function suspect(state: Liveness, now: number): LivenessStep {
-  if (!isUnsuspected(state)) return only(state);
+function requestHeartbeat(state: Liveness, now: number): LivenessStep {
+  if (state.phase !== "alive" || state.requestedAt !== NEVER) return only(state);
   return {
     state: { ...state, requestedAt: now, probeAt: now + EARLY_PROBE_MS },
     effects: [{ kind: "request heartbeat" }],
@@ -312,7 +308,7 @@ function suspect(state: Liveness, now: number): LivenessStep {
 
 /** A heartbeat still proves that the node is alive, because only its gossip traffic may be blocked. */
 function declareDead(known: Liveness, now: number): LivenessStep {
-  const { state, effects } = suspect(known, now);
+  const { state, effects } = requestHeartbeat(known, now);
   // An awaited node has failed before this manager became the leader, perhaps together with the last leader.
   const deadAt =
     state.phase === "alive" ? state.requestedAt + HEARTBEAT_ANSWER_MS : now + DEAD_RECONNECT_MS;
@@ -329,7 +325,7 @@ function noteKeeper(known: Liveness, isHung: boolean, world: LivenessWorld): Liv
 function becomeSilent(known: Liveness, world: LivenessWorld): LivenessStep {
   const state: Liveness = { ...known, phase: "silent", doubtAt: NEVER, probeAt: NEVER };
   const { round } = state;
-  const isFresh = round !== undefined && world.now - round.startedAt < FRESH_MS;
+  const isFresh = round !== undefined && world.now - round.startedAt < EARLY_ANSWERS_MS;
   if (!isFresh) return probe({ ...state, round: undefined }, world.now);
   if (round.answers !== undefined) return receiveAnswers(state, round.answers, world);
   return only({ ...state, round: { ...round, isEarly: false } });
@@ -352,7 +348,7 @@ function receiveAnswers(known: Liveness, probed: ProbeAnswers, world: LivenessWo
   const done = { ...known, round: undefined, answeredAt: isThere ? now : known.answeredAt };
   if (phase === "alive" || phase === "awaited") return withEvidence(done, answers);
   const again = { ...done, probeAt: now + Math.min(timing.periodMs, PROBE_PAUSE_MS_MAX) };
-  if (phase === "unreachable") {
+  if (phase === "suspected" || phase === "down") {
     if (!isThere) return becomeDown(again, world) ?? only(again);
     // The silence lasts until this answer, so `answeredAt` stays.
     const state = { ...again, answeredAt: known.answeredAt };
@@ -369,7 +365,7 @@ function receiveAnswers(known: Liveness, probed: ProbeAnswers, world: LivenessWo
   }
   const suspected: Liveness = {
     ...state,
-    phase: "unreachable",
+    phase: "suspected",
     downMessage: isPatienceOver ? FAILURE_WHILE_UNKNOWN : FAILURE,
     // A node without a daemon cannot correct its state if only the probes were lost.
     retryUntil: phase === "unknown" ? now + timing.patienceMs : now,
@@ -382,15 +378,15 @@ function receiveAnswers(known: Liveness, probed: ProbeAnswers, world: LivenessWo
   return { state: next.state, effects: [...effects, ...next.effects] };
 }
 
-/** Ends the suspicion of an unreachable node. Undefined while it lasts, and for a node that is already down. */
+/** Ends the phase `suspected`. Undefined while it lasts, and for a node that is already down. */
 function becomeDown(state: Liveness, world: LivenessWorld): LivenessStep | undefined {
-  const { downMessage, isHung } = state;
-  if (downMessage === undefined) return undefined;
+  const { phase, downMessage, isHung } = state;
+  if (phase !== "suspected") return undefined;
   const isPatienceOver = world.now - silentSince(state) >= world.timing.patienceMs;
   if (!isPatienceOver && !world.hasNoTasksLeft()) return undefined;
   const message = isHung ? STATUS_MESSAGES.hung : downMessage;
   return {
-    state: { ...state, downMessage: undefined },
+    state: { ...state, phase: "down" },
     effects: [{ kind: "absence", absence: { kind: "down", message } }],
   };
 }

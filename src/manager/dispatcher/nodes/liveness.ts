@@ -2,8 +2,8 @@
 import { unreachable } from "../../../base/assert.ts";
 import { type Timer } from "../../../base/clock.ts";
 import { defined } from "../../../base/data/defined.ts";
+import { lostAfterMs } from "../../../shared/cluster/nodes/failure-times.ts";
 import { KeeperWatch } from "../../../shared/mesh/keeper-watch.ts";
-import { lostAfterMs } from "../../../shared/mesh/suspicion-times.ts";
 import type { EndpointEvidence } from "../mesh/endpoint-state.ts";
 import type { HeartbeatTiming } from "./heartbeat.ts";
 import {
@@ -16,6 +16,7 @@ import {
   isAwayTogether,
   isHostAway,
   isLate,
+  isUnreachable,
   type Known,
   type Liveness,
   type LivenessEffect,
@@ -107,7 +108,7 @@ export class NodeLiveness {
 
   /** The gossip suspects the node. */
   suspected(nodeID: string): void {
-    this.#feed(this.#nodes.get(nodeID), { kind: "suspected" });
+    this.#feed(this.#nodes.get(nodeID), { kind: "gossip suspects" });
   }
 
   /** The gossip has declared the node dead. */
@@ -143,7 +144,7 @@ export class NodeLiveness {
    */
   async findReturned(nodeID: string): Promise<boolean> {
     const node = this.#nodes.get(nodeID);
-    const isBack = node?.state.phase === "unreachable";
+    const isBack = node !== undefined && isUnreachable(node.state);
     if (isBack) this.#probePeers(node);
     const { search } = this.#returning;
     if (search === undefined) return false;
@@ -198,7 +199,7 @@ export class NodeLiveness {
     const state = this.#nodes.get(nodeID)?.state;
     if (state === undefined) return {};
     // This manager has no probes of a node that was unreachable before it began to lead.
-    const all = state.phase === "unreachable" ? this.#components.endpoints(nodeID) : [];
+    const all = isUnreachable(state) ? this.#components.endpoints(nodeID) : [];
     const taskIDs = [...state.lost, ...all.map(({ taskID }) => taskID)];
     return { suspicions: withSuspected(state.suspicions, taskIDs, "returning", this.#now()) };
   }

@@ -4,10 +4,9 @@
  */
 import { type Clock, delay } from "../../../base/clock.ts";
 import { hasResumed } from "../../../base/net/endpoint-probe.ts";
+import { RETURN_MS_MAX } from "../../../shared/cluster/nodes/failure-times.ts";
 import type { ProbeRoundComponents } from "./probe-round.ts";
 
-/** A host that has not answered by then stays down. The kernel retries neighbour discovery once a second. */
-const RETURN_MS_MAX = 2_000;
 const RETURN_PAUSE_MS = 100;
 
 export interface ReturningHostsComponents extends ProbeRoundComponents {

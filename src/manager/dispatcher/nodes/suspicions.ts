@@ -1,9 +1,6 @@
 /** The endpoints of one node that may have failed with it, and keep their connections for a time. Pure. */
 import type { TaskID } from "../../../base/ids.ts";
-import { lostAfterMs } from "../../../shared/mesh/suspicion-times.ts";
-
-/** A returning node reports its tasks within this time. Otherwise their stored states count. */
-const REPORT_MS_MAX = 5_000;
+import { lostAfterMs, RETURNED_MS_MAX } from "../../../shared/cluster/nodes/failure-times.ts";
 
 export interface Suspicion {
   readonly condition: "unreachable" | "hung" | "returning";
@@ -19,7 +16,7 @@ export function withSuspected(
   condition: Suspicion["condition"],
   now: number,
 ): Suspicions {
-  const until = now + (condition === "returning" ? REPORT_MS_MAX : lostAfterMs(condition));
+  const until = now + (condition === "returning" ? RETURNED_MS_MAX : lostAfterMs(condition));
   return new Map([...known, ...Array.from(taskIDs, (id) => [id, { condition, until }] as const)]);
 }
 

@@ -1,6 +1,7 @@
 /** Records each task's home and its wait for an absent node, and decides what happens when that node returns. */
 
 import { defined } from "../../../base/data/defined.ts";
+import { RETURNED_MS_MAX } from "../../../shared/cluster/nodes/failure-times.ts";
 import { presenceIn, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Orchestration, Task } from "../../../shared/cluster/objects.ts";
 import { isOneShot } from "../../../shared/cluster/services/one-shot.ts";
@@ -31,7 +32,7 @@ import { moved } from "../slots/new-tasks.ts";
 import { afterEnding } from "../slots/slot-state.ts";
 import { changedTasks, isStored, type Slot, slotsOf } from "../slots/slots.ts";
 import { absenceText } from "./absence-text.ts";
-import { atHomeOf, nodeOf, noted, RETURNED_MS_MAX } from "./failover.ts";
+import { atHomeOf, nodeOf, noted } from "./failover.ts";
 
 /** Gives up tasks whose wait is over, and stops the replacements of tasks that have returned with their data. */
 export function failoverStep(

@@ -13,9 +13,6 @@ import {
 import { homesOf } from "../../local-volumes/task-place.ts";
 import type { ServiceContext } from "../service-context.ts";
 
-/** A node that has returned reports ended tasks within this time. After a reboot all of its tasks have ended. */
-export const RETURNED_MS_MAX = 5_000;
-
 /** Binds a new task to its predecessor's node, if the slot has its data there. */
 export function atHomeOf(predecessor: Task | undefined, task: Task): Task {
   if (predecessor?.nodeID === undefined || predecessor.orchestration?.isAtHome !== true)

@@ -2,6 +2,7 @@
 
 import { onceForEach } from "../../../base/data/memo.ts";
 import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
+import { RETURNED_MS_MAX } from "../../../shared/cluster/nodes/failure-times.ts";
 import { presenceIn } from "../../../shared/cluster/nodes/node-state.ts";
 import { isTaskStateAtLeast, isUnderWay, type Task } from "../../../shared/cluster/objects.ts";
 import { isStopFirst } from "../../../shared/cluster/services/update-config.ts";
@@ -19,7 +20,7 @@ import { isSentToUsersCopy, placeOf } from "../../local-volumes/task-place.ts";
 import { hasClaimOn } from "../../local-volumes/volume-claims.ts";
 import { staysWithVolumes } from "../../local-volumes/volume-policy.ts";
 import { FreedRoom } from "../../scheduler/freed-room.ts";
-import { awaitsNodeIn, RETURNED_MS_MAX } from "../placement/failover.ts";
+import { awaitsNodeIn } from "../placement/failover.ts";
 import { isDirty, type ServiceContext, type SlotContext } from "../service-context.ts";
 import { isRestartDelayOver } from "../slots/restart-policy.ts";
 import type { SlotState } from "../slots/slot-state.ts";

@@ -13,9 +13,9 @@ import {
   PROBES_PER_ROUND_MAX,
   tcpEndpointProbe,
 } from "../../../base/net/endpoint-probe.ts";
+import { lostAfterMs } from "../../../shared/cluster/nodes/failure-times.ts";
 import { KeeperWatch } from "../../../shared/mesh/keeper-watch.ts";
 import type { MeshEndpoint } from "../../../shared/mesh/mesh.ts";
-import { lostAfterMs } from "../../../shared/mesh/suspicion-times.ts";
 
 /**
  * The pause between two rounds. It doubles while all endpoints answer, because only the gossip of their node may be

@@ -2,6 +2,7 @@
 
 import type { Wait } from "../labels/basic-values.ts";
 import { LABELS } from "../labels/label-table.ts";
+import { FAILOVER_WAIT, REBOOT_WAIT } from "../nodes/failure-times.ts";
 import { isDrainedOrGone, isSuspected, nodeStateOf, presenceOf } from "../nodes/node-state.ts";
 import {
   isTaskStateAtLeast,
@@ -14,10 +15,6 @@ import {
 import { isSocket, isSystemPath } from "../volumes/system-paths.ts";
 import { hasEnded, isWanted, phaseOf } from "./task-lifecycle.ts";
 
-/** The wait of a task that must not run twice. It outlasts the restart of a switch or of a Docker Engine. */
-const DEFAULT_WAIT: Wait = { ms: 30_000, text: "30s" };
-/** The wait for a host with local data that has shut down in order. A server's firmware alone can take minutes. */
-const REBOOT_WAIT: Wait = { ms: 600_000, text: "10m" };
 const NO_WAIT: Wait = { ms: 0, text: "0" };
 
 const STORING_TYPES: ReadonlySet<Mount["type"]> = new Set(["volume", "bind", "cluster"]);
@@ -92,7 +89,7 @@ interface DriverConfig {
 
 /** The default wait for a node that has a task's data. */
 export function dataWaitOf(node: Node | undefined): Wait {
-  return node?.description?.isShuttingDown === true ? REBOOT_WAIT : DEFAULT_WAIT;
+  return node?.description?.isShuttingDown === true ? REBOOT_WAIT : FAILOVER_WAIT;
 }
 
 /** An anonymous volume ends with its task, and one in memory with its host. A reboot brings neither back, and shared storage stays. */
@@ -109,7 +106,7 @@ export function failoverOf(task: Task, node?: Node): Wait {
   const mustWait =
     writesToNode(task) || (task.jobIteration !== undefined && !isTerminal(status.state));
   const isOnDisk = spec.containerSpec.mounts?.some((mount) => outlastsReboot(mount, node));
-  const wait = isOnDisk ? dataWaitOf(node) : DEFAULT_WAIT;
+  const wait = isOnDisk ? dataWaitOf(node) : FAILOVER_WAIT;
   return LABELS.failover.of(serviceAnnotations.labels) ?? (mustWait ? wait : NO_WAIT);
 }
 

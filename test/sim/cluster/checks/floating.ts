@@ -1,5 +1,6 @@
 /** A floating address never has two holders for long, and never none while a node could hold it. */
-import { SUSPICION_MS_MIN } from "../../../../src/shared/mesh/gossip-limits.ts";
+
+import { SUSPICION_MS_MIN } from "../../../../src/shared/cluster/nodes/failure-times.ts";
 import type { Cluster } from "../cluster.ts";
 import type { SimNode } from "../node.ts";
 import { type Check, Violation } from "./check.ts";
