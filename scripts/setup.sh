@@ -28,7 +28,7 @@ required="nft:nftables ip:iproute2 iptables:iptables dockerd:docker.io docker:do
   conntrack:conntrack ping:iputils-ping systemd-analyze:systemd
   busybox:busybox-static nginx:nginx-light dnsmasq:dnsmasq-base curl:curl ps:procps
   nsenter:util-linux tar:tar haproxy:haproxy htpasswd:apache2-utils pebble:pebble dig:bind9-dnsutils openssl:openssl
-  rsync:rsync socat:socat
+  rsync:rsync socat:socat /usr/share/zoneinfo/Etc/UTC:tzdata
   /usr/lib/python3/dist-packages/docker/__init__.py:python3-docker"
 stream="/usr/lib/nginx/modules/ngx_stream_module.so:libnginx-mod-stream"
 # The lab's hosts use the firewalls. This machine's own firewall does not change.

@@ -19,6 +19,7 @@ check_host() {
     command -v $tool >/dev/null || missing="$missing $tool"
   done
   [ -z "$missing" ] || fail "install these programs first:$missing"
+  [ -e /usr/share/zoneinfo/Etc/UTC ] || fail "install the package tzdata first: schedules need its time zones"
 }
 
 # The installed version stays until the new one is complete and runs.

@@ -40,7 +40,7 @@ printf 'Port 22\\nPort 2222\\nBanner /etc/issue\\n' > /etc/ssh/sshd_config.d/tes
 systemctl restart ssh`;
 /** Debian's rpm does not know what dpkg has installed. */
 const BASE_SPEC = `Name: base\nVersion: 1\nRelease: 1\nSummary: -\nLicense: -\nBuildArch: noarch
-Provides: /bin/sh glibc libstdc++ systemd findutils util-linux nftables iproute iptables docker-ce
+Provides: /bin/sh glibc libstdc++ systemd findutils util-linux tzdata nftables iproute iptables docker-ce
 %description\n%files\n`;
 const WAIT = { timeoutMs: 900_000 };
 

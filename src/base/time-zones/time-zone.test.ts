@@ -4,13 +4,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import fc from "fast-check";
-import { BUNDLED_ZONES_VERSION } from "./gen/zones.ts";
-import { timeZoneOf } from "./time-zone.ts";
+import { type TimeZone, timeZoneOf } from "./time-zone.ts";
 import { decodeZoneFile, offsetAt } from "./zone-rules.ts";
 
 const HOUR_MS = 3_600_000;
 const JANUARY = Date.parse("2027-01-15T12:00Z");
 const NO_FILES = "/nonexistent";
+
+const hoursOf = (zone: TimeZone | undefined) => zone && zone(JANUARY) / HOUR_MS;
 
 /** A zone file with one change, at the epoch. */
 function zoneFile(rule: string): Buffer {
@@ -23,37 +24,42 @@ function zoneFile(rule: string): Buffer {
   return Buffer.concat([block(4), block(8), Buffer.from(`\n${rule}\n`)]);
 }
 
-test("Weft's zones are not older than those of Node.js", () => {
-  assert.ok(BUNDLED_ZONES_VERSION >= (process.versions["tz"] ?? ""), "run npm run generate:zones");
+test("a zone has its file's rules, under each spelling of its name", () => {
+  const names = ["Asia/Tokyo", "asia/tokyo", "Japan", "Asia/Kolkata"];
+  const hours = names.map((name) => hoursOf(timeZoneOf(name)));
+  assert.deepEqual(hours, [9, 9, 9, 5.5]);
 });
 
-test("a zone has the rules of 2026, under each spelling of its name", () => {
-  const names = ["America/Vancouver", "america/vancouver", "Canada/Pacific", "Africa/Casablanca"];
-  const hours = [...names, "UTC", "-03:30"].map(
-    (name) => timeZoneOf(name, NO_FILES)(JANUARY) / HOUR_MS,
-  );
-  assert.deepEqual(hours, [-7, -7, -7, 0, 0, -3.5]);
+test("a fixed offset needs no file", () => {
+  const hours = ["UTC", "Etc/UTC", "-03:30"].map((name) => hoursOf(timeZoneOf(name, NO_FILES)));
+  assert.deepEqual(hours, [0, 0, -3.5]);
 });
 
-test("the host's zone file counts, unless it is older or damaged", () => {
+test("only the host's zone file counts, whatever Node.js knows", () => {
   using directory = mkdtempDisposableSync(join(tmpdir(), "weft-zones-"));
   mkdirSync(join(directory.path, "Europe"));
-  const hoursWith = (version: string, file: Buffer) => {
-    writeFileSync(join(directory.path, "tzdata.zi"), `# version ${version}\n`);
+  const hoursWith = (file: Buffer) => {
     writeFileSync(join(directory.path, "Europe/Berlin"), file);
-    return timeZoneOf("Europe/Berlin", directory.path)(JANUARY) / HOUR_MS;
+    return hoursOf(timeZoneOf("Europe/Berlin", directory.path));
   };
   const file = zoneFile("<+05>-5");
-  assert.equal(hoursWith("2099a", file), 5);
-  assert.equal(hoursWith(BUNDLED_ZONES_VERSION, file), 5);
-  assert.equal(hoursWith("2025b", file), 1);
-  assert.equal(hoursWith("2099a", file.subarray(0, -1)), 1);
+  assert.equal(hoursWith(file), 5);
+  assert.equal(hoursWith(file.subarray(0, -1)), undefined);
+  assert.equal(timeZoneOf("Europe/Berlin", NO_FILES), undefined);
 });
 
 test("rules change the offset at the same second as Node.js does", () => {
-  const zones = ["Europe/Dublin", "America/Santiago", "America/Nuuk", "Australia/Lord_Howe"];
-  for (const timeZone of [...zones, "Asia/Jerusalem", "Pacific/Chatham"]) {
-    const zone = timeZoneOf(timeZone, NO_FILES);
+  const rules = {
+    "Europe/Dublin": "IST-1GMT0,M10.5.0,M3.5.0/1",
+    "America/Santiago": "<-04>4<-03>,M9.1.6/24,M4.1.6/24",
+    "America/Nuuk": "<-02>2<-01>,M3.5.0/-1,M10.5.0/0",
+    "Australia/Lord_Howe": "<+1030>-10:30<+11>-11,M10.1.0,M4.1.0",
+    "Asia/Jerusalem": "IST-2IDT,M3.4.4/26,M10.5.0",
+    "Pacific/Chatham": "<+1245>-12:45<+1345>,M9.5.0/2:45,M4.1.0/3:45",
+  };
+  for (const [timeZone, rule] of Object.entries(rules)) {
+    const decoded = decodeZoneFile(zoneFile(rule)) ?? assert.fail(rule);
+    const zone = (ms: number) => offsetAt(decoded, ms / 1_000) * 1_000;
     const format = new Intl.DateTimeFormat("sv", {
       timeZone,
       dateStyle: "short",

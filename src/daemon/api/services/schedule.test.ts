@@ -13,6 +13,7 @@ import { makeNode, makeService } from "../../../shared/cluster/testing/factories
 import { scheduleFamilies } from "../../manager/schedule-metrics.ts";
 import { encodeService } from "./service-view.ts";
 import { createService, rollBackService, updateService } from "./service-writes.ts";
+import { checkNewSpec } from "./services.ts";
 
 const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
@@ -308,4 +309,20 @@ test("a wrong schedule is refused with its cause", () => {
   assert.throws(() => check(specOf(HOURLY, { global: {} })), /only a job/);
   for (const value of ["@daily", "0 0 29 2 *", " */5 8-18 * * MON-FRI "])
     check(specOf({ "weft.schedule": value }));
+});
+
+test("a zone without a file is refused, and a stored one is an error of its job", async () => {
+  // Node.js knows this name, and tzdata has no file for it.
+  const spec = specOf({ ...HOURLY, "weft.schedule.zone": "SystemV/AST4" });
+  const message = /lacks the time zone SystemV\/AST4 in \/usr\/share\/zoneinfo.* package tzdata/;
+  assert.throws(() => checkNewSpec(spec), { message });
+  await using job = await withJob(spec);
+  await job.halfHours(3);
+  assert.deepEqual(job.starts, []);
+  const { summary, causes } = job.diagnosis();
+  assert.match(summary, /no next run/);
+  assert.match(causes.map((each) => `${each.problem} ${each.fix}`).join(), message);
+  await job.update(() => ({ labels: HOURLY }));
+  await job.halfHours(2);
+  assert.deepEqual(job.starts, ["01T03:00"]);
 });

@@ -27,6 +27,7 @@ import { publishLabelWarnings } from "../../../shared/cluster/ports/publish-labe
 import { emptyHeaderWarnings } from "../../../shared/cluster/routes/header-labels.ts";
 import { httpRoutesOf, publicPortOf } from "../../../shared/cluster/routes/http-labels.ts";
 import { holdWarnings } from "../../../shared/cluster/services/hold.ts";
+import { missingZone } from "../../../shared/cluster/services/schedule.ts";
 import { replicaDataRemarks } from "../../../shared/cluster/volumes/replica-data.ts";
 import { twoWriterWarnings } from "../../../shared/cluster/volumes/two-writers.ts";
 import { engineNetwork, isPlaceholder } from "../engine/engine-networks.ts";
@@ -144,9 +145,15 @@ export function updateWarnings(
   ];
 }
 
+/** Also those that depend on this host's files. */
+function labelProblems(spec: ServiceSpec): readonly string[] {
+  const zone = missingZone(spec);
+  return [...serviceLabelProblems(spec), ...(zone ? [`${zone.problem}. ${zone.fix}`] : [])];
+}
+
 /** The checks that only a new service has to pass. */
 export function checkNewSpec(spec: ServiceSpec): void {
-  refuseNewProblems(serviceLabelProblems(spec));
+  refuseNewProblems(labelProblems(spec));
   if (lacksMemoryLimit(spec)) throw new InvalidParameterError(NO_MEMORY_LIMIT);
 }
 
@@ -190,10 +197,10 @@ export function refuseAddedProblems(
   reference: string,
   spec: ServiceSpec,
 ): void {
-  const problems = serviceLabelProblems(spec);
+  const problems = labelProblems(spec);
   if (problems.length === 0) return;
   const { spec: stored, previousSpec = stored } = findService(snapshot, reference);
-  refuseNewProblems(problems, [stored, previousSpec].flatMap(serviceLabelProblems));
+  refuseNewProblems(problems, [stored, previousSpec].flatMap(labelProblems));
 }
 
 /** Docker's text. A stored service with this problem can still be updated. */
@@ -235,7 +242,7 @@ function warningsOf(spec: ServiceSpec, nodes: readonly Node[]): readonly string[
     ...labelWarnings,
     ...nameServerWarnings(spec),
     ...olderNetworksWarnings(spec),
-    ...serviceLabelProblems(spec),
+    ...labelProblems(spec),
     ...emptyHeaderWarnings(spec.labels, httpRoutesOf(spec)),
     ...balanceWarnings(spec, nodes),
     ...hostNetworkWarnings(spec),

@@ -29,7 +29,7 @@ for (const [zone, change] of CHANGES) {
       const { nextAfter } = scheduleOf({ "weft.schedule": expression, "weft.schedule.zone": zone });
       let nextMs = 0;
       for (let ms = changeMs - 2 * HOUR + 1; ms < changeMs + 2 * HOUR; ms += 15 * MINUTE) {
-        const [found, what] = [nextAfter(ms), `${expression} after ${timeText(ms, "UTC")}`];
+        const [found, what] = [nextAfter(ms), `${expression} after ${timeText(ms, () => 0)}`];
         assert.ok(found > ms && found < ms + 25 * HOUR, what);
         if (nextMs > ms) assert.equal(found, nextMs, what);
         nextMs = found;
@@ -54,9 +54,10 @@ test("a fixed time runs once at a change of the offset, and an interval keeps it
     assert.deepEqual(minutesAround(change, "*/20 * * * *"), [-40, -20, 0, 20, 40]);
 });
 
-test("Vancouver keeps its summer time, whatever Node.js knows", () => {
-  const labels = { "weft.schedule": "0 3 * * *", "weft.schedule.zone": "America/Vancouver" };
-  const nextMs = scheduleOf(labels).nextAfter(Date.parse("2027-01-15T00:00Z"));
-  assert.equal(timeText(nextMs, "UTC"), "2027-01-15 10:00");
-  assert.equal(timeText(nextMs, "America/Vancouver"), "2027-01-15 03:00");
+test("a schedule's times are those of its zone", () => {
+  const labels = { "weft.schedule": "0 3 * * *", "weft.schedule.zone": "Asia/Kolkata" };
+  const { nextAfter, textOf } = scheduleOf(labels);
+  const nextMs = nextAfter(Date.parse("2027-01-15T00:00Z"));
+  assert.equal(nextMs, Date.parse("2027-01-15T21:30Z"));
+  assert.equal(textOf(nextMs), "2027-01-16 03:00");
 });
