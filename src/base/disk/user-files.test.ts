@@ -43,7 +43,6 @@ const ENCODED: Readonly<Record<string, Buffer>> = {
   "UTF-8": Buffer.from(TEXT),
   "UTF-8 with a byte-order mark": Buffer.from(`\uFEFF${TEXT}`),
   "UTF-16 of PowerShell": Buffer.from(`\uFEFF${TEXT}`, "utf16le"),
-  "UTF-16 without a byte-order mark": Buffer.from(TEXT, "utf16le"),
   "big-endian UTF-16": Buffer.from(`\uFEFF${TEXT}`, "utf16le").swap16(),
 };
 for (const [encoding, bytes] of Object.entries(ENCODED)) {
@@ -53,12 +52,19 @@ for (const [encoding, bytes] of Object.entries(ENCODED)) {
   });
 }
 
-test("a file in Latin-1 is refused with the line", () => {
-  writeFileSync(inDirectory("text"), 'port: 80\nname: "Müller"\n', "latin1");
-  assert.throws(() => readUserJson(inDirectory("text")), {
-    message: `cannot read ${inDirectory("text")}: line 2 has a character that is not UTF-8, save the file as UTF-8`,
+const WRONG = [
+  ["Latin-1", Buffer.from(TEXT.replace("{", "{\n"), "latin1"), 2],
+  ["UTF-16 without a byte-order mark", Buffer.from("{}", "utf16le"), 1],
+  ["UTF-16 that is cut off", Buffer.from(`\uFEFF${TEXT}`, "utf16le").subarray(0, -1), 2],
+] as const;
+for (const [encoding, bytes, line] of WRONG) {
+  test(`a file in ${encoding} is refused with the line`, () => {
+    writeFileSync(inDirectory("text"), bytes);
+    assert.throws(() => readUserJson(inDirectory("text")), {
+      message: `cannot read ${inDirectory("text")}: it has a character that is not UTF-8 in line ${line}, save it as UTF-8`,
+    });
   });
-});
+}
 
 test("a text that is not JSON is refused in one line", () => {
   writeFileSync(inDirectory("text"), "port:\n80\n");

@@ -1,5 +1,4 @@
-/** Files that users name: reads texts in every usual encoding, and writes a file whole or not at all. */
-import { isUtf8 } from "node:buffer";
+/** Files that users name: reads their texts, and writes a file whole or not at all. */
 import { randomBytes } from "node:crypto";
 import {
   accessSync,
@@ -12,9 +11,11 @@ import {
 } from "node:fs";
 import { open, readdir, rename, rm } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
+import { buffer } from "node:stream/consumers";
 import { pipeline } from "node:stream/promises";
 import { parseLargeJson, WHOLE_BYTES_MAX } from "../data/large-json.ts";
 import { ConflictError, messageOf } from "../errors.ts";
+import { decodeText } from "../text/encoding.ts";
 import { plainText } from "../text/plain-text.ts";
 import { fileFailure, syncEntries, WrongFileError } from "./files.ts";
 
@@ -40,37 +41,26 @@ export function refuseUnreadable(path: string): void {
   }
 }
 
-/** Refuses an encoding that cannot be recognized, such as Latin-1. */
-function textIn(bytes: Buffer, path: string): string {
-  if (encodingOf(bytes) !== "utf-8" || isUtf8(bytes)) return textOfFile(bytes);
-  const lines = bytes.toString("latin1").split("\n");
-  const wrong = lines.findIndex((line) => !isUtf8(Buffer.from(line, "latin1")));
-  throw new WrongFileError(
-    `cannot read ${path}: line ${wrong + 1} has a character that is not UTF-8, save the file as UTF-8`,
-  );
+/** Throws an error that names the source and the line of a wrong byte. */
+export function userText(bytes: Uint8Array, source: string): string {
+  const text = decodeText(bytes);
+  if (typeof text === "string") return text;
+  throw new WrongFileError(`cannot read ${source}: it ${text.problem}, save it as UTF-8`);
+}
+
+export async function readStandardInput(): Promise<string> {
+  return userText(await buffer(process.stdin), "the standard input");
 }
 
 /** The value of a JSON file. */
 export function readUserJson(path: string): unknown {
   const bytes = readUserFile(path);
-  const text = bytes.length > WHOLE_BYTES_MAX ? undefined : textIn(bytes, path);
+  const text = bytes.length > WHOLE_BYTES_MAX ? undefined : userText(bytes, path);
   try {
     return text === undefined ? parseLargeJson(bytes) : JSON.parse(text);
   } catch (cause) {
     throw new WrongFileError(`${path} is not JSON: ${plainText(messageOf(cause))}`, { cause });
   }
-}
-
-/** UTF-8, or UTF-16 as PowerShell's `>` writes it, with or without a byte-order mark. Other bytes become U+FFFD. */
-export function textOfFile(bytes: Uint8Array): string {
-  return new TextDecoder(encodingOf(bytes)).decode(bytes);
-}
-
-/** Texts that Weft reads begin with an ASCII character. In UTF-16 a zero byte is beside it. */
-function encodingOf([first, second]: Uint8Array): "utf-8" | "utf-16le" | "utf-16be" {
-  if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return "utf-16le";
-  if ((first === 0xfe && second === 0xff) || (first === 0 && second !== 0)) return "utf-16be";
-  return "utf-8";
 }
 
 export interface UserFileInit {

@@ -1,7 +1,7 @@
 /** `weft compose convert` */
 import { devNull } from "node:os";
-import { text } from "node:stream/consumers";
 import { replaceFile } from "../../base/disk/files.ts";
+import { readStandardInput } from "../../base/disk/user-files.ts";
 import { InvalidParameterError } from "../../base/errors.ts";
 import { findCompose } from "../compose/compose-program.ts";
 import { convertFiles } from "../compose/convert-files.ts";
@@ -60,7 +60,7 @@ export const composeCommand: Command = {
     const compose = await findCompose(
       isRemote ? environmentFor({ socketPath: devNull }) : process.env,
     );
-    const input = options.file.includes("-") ? await text(process.stdin) : "";
+    const input = options.file.includes("-") ? await readStandardInput() : "";
     const read = await filesOf(compose, options);
     const converted = await convertFiles({ compose, options, read, input, isRemote });
     const { stack, files, warnings } = converted;

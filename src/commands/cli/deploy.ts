@@ -1,5 +1,6 @@
 /** `weft deploy` */
-import { text } from "node:stream/consumers";
+
+import { readStandardInput } from "../../base/disk/user-files.ts";
 import { InvalidParameterError, SystemError } from "../../base/errors.ts";
 import { CannotRunError, runProgram } from "../../base/process/program.ts";
 import { plainText } from "../../base/text/plain-text.ts";
@@ -90,7 +91,7 @@ export const deployCommand: Command = {
       );
     const options = readOptions(OPTIONS, { words: flags, env: process.env });
     const limitMs = limitOf(options.wait);
-    const input = options.file.includes("-") ? await text(process.stdin) : "";
+    const input = options.file.includes("-") ? await readStandardInput() : "";
     const environment = await dockerEnvironment(options.host);
     await requireDockerCli(environment);
     print([`Cluster: ${await clusterName(options.host)}`]);

@@ -5,7 +5,9 @@ import { basename, dirname, join, resolve } from "node:path";
 import { parseEnv } from "node:util";
 import { stringOf } from "../../base/data/decode.ts";
 import { fileFailure } from "../../base/disk/files.ts";
+import { userText } from "../../base/disk/user-files.ts";
 import { InvalidParameterError } from "../../base/errors.ts";
+import { decodeAscii } from "../../base/text/encoding.ts";
 import type { ComposeOptions } from "../compose/compose-program.ts";
 import { PathProbe } from "../compose/path-probe.ts";
 import type { Writes } from "./cli-proxy.ts";
@@ -15,7 +17,7 @@ import { mountsIn } from "./written-services.ts";
 /** YAML's comments, quoted texts, brackets and other words. */
 const TOKEN = /(?<!\S)#.*|"(?:\\[^]|[^"\\])*"|'(?:''|[^'])*'|[[\]{},:]|[^\s[\]{},:]+/g;
 /** Lines before the first key: empty ones, comments, directives and the document's start. */
-const PREAMBLE = /^\uFEFF?(?:(?:[ \t]*(?:#.*)?|%.*|---[ \t]*(?:#.*)?)\r?\n)*(?:--- +)?/;
+const PREAMBLE = /^(?:(?:[ \t]*(?:#.*)?|%.*|---[ \t]*(?:#.*)?)\r?\n)*(?:--- +)?/;
 /** The value of each variable of `.env` in a probe. It is valid in a name, an image and a path. */
 const MARK = "weft0dotenv0value";
 
@@ -102,7 +104,7 @@ async function ignoredVariables(
   const path = join(directoryOf(files), ".env");
   if (!existsSync(path)) return [];
   const words = new Set((await textsOf(files, input)).join("\n").match(/\w+/g));
-  const names = Object.keys(parseEnv((await textOf(path)).trimStart()));
+  const names = Object.keys(parseEnv(decodeAscii(await bytesOf(path))));
   return names.filter((name) => words.has(name) && environment[name] === undefined);
 }
 
@@ -126,11 +128,13 @@ export function projectNameOf(files: readonly string[]): string {
 }
 
 function textsOf(files: readonly string[], input: string): Promise<readonly string[]> {
-  return Promise.all(files.map(async (file) => (file === "-" ? input : await textOf(file))));
+  return Promise.all(
+    files.map(async (file) => (file === "-" ? input : userText(await bytesOf(file), file))),
+  );
 }
 
-function textOf(file: string): Promise<string> {
-  return readFile(file, "utf8").catch((error: unknown) => {
+function bytesOf(file: string): Promise<Buffer> {
+  return readFile(file).catch((error: unknown) => {
     throw fileFailure("read", file, error);
   });
 }

@@ -22,15 +22,14 @@ export type FoundHAProxy =
   | { readonly kind: "too-old"; readonly version: string };
 
 export interface HAProxySearch {
-  /** The PATH and /usr/sbin when absent. */
+  /** The PATH when absent. `bin/weft` adds /usr/sbin to it. */
   readonly directories?: readonly string[] | undefined;
   /** An earlier result. The program is not run again if its file is unchanged. */
   readonly known?: HAProxyProgram | undefined;
 }
 
 export async function findHAProxy(search: HAProxySearch = {}): Promise<FoundHAProxy> {
-  const { known, directories = [...(process.env["PATH"] ?? "").split(delimiter), "/usr/sbin"] } =
-    search;
+  const { known, directories = (process.env["PATH"] ?? "").split(delimiter) } = search;
   for (const directory of directories.filter((path) => path.startsWith("/"))) {
     const path = join(directory, "haproxy");
     const file = statSync(path, { throwIfNoEntry: false });

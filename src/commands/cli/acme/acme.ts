@@ -1,6 +1,7 @@
 /** `weft acme` */
 
-import { readUserFile, textOfFile } from "../../../base/disk/user-files.ts";
+import { readUserFile } from "../../../base/disk/user-files.ts";
+import { decodeAscii } from "../../../base/text/encoding.ts";
 import { command } from "../../../base/text/shell-command.ts";
 import type { AcmeAnswer, AcmeEnabledAnswer } from "../../../daemon/api/weft/http/acme-answer.ts";
 import { certificatesIn } from "../../../shared/certificates/pem.ts";
@@ -165,7 +166,7 @@ async function enable({ host, email, agree, ca, ...options }: Options): Promise<
 
 /** Leaves out all else, because the file may have a key too. */
 function rootsIn(path: string): string {
-  const roots = certificatesIn(textOfFile(readUserFile(path)));
+  const roots = certificatesIn(decodeAscii(readUserFile(path)));
   if (roots.length === 0) throw new UsageError(`${path} has no certificate in the PEM format`);
   return roots.join("");
 }

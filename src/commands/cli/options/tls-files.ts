@@ -1,7 +1,8 @@
 /** The files of --tlscacert, --tlscert and --tlskey, for commands that serve HTTPS. */
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
-import { readUserFile, textOfFile } from "../../../base/disk/user-files.ts";
+import { readUserFile } from "../../../base/disk/user-files.ts";
 import { messageOf } from "../../../base/errors.ts";
+import { decodeAscii } from "../../../base/text/encoding.ts";
 import type { TlsFiles } from "../../../daemon/api/server/server.ts";
 import { UsageError } from "../usage-error.ts";
 
@@ -23,7 +24,7 @@ export function readTlsFiles({
 
 function pemIn(path: string): string {
   try {
-    return textOfFile(readUserFile(path));
+    return decodeAscii(readUserFile(path));
   } catch (error) {
     throw new UsageError(messageOf(error), { cause: error });
   }

@@ -1,7 +1,7 @@
 /** Asks for the unlock key of a cluster with autolock, as 'docker swarm unlock' does. It is not shown. */
 import { once } from "node:events";
 import { createInterface } from "node:readline";
-import { textOfFile } from "../../../base/disk/user-files.ts";
+import { decodeAscii } from "../../../base/text/encoding.ts";
 
 const NEWLINE = 0x0a;
 
@@ -26,5 +26,5 @@ async function firstLine(input: AsyncIterable<Uint8Array>): Promise<string> {
     chunks.push(chunk);
     if (chunk.includes(NEWLINE)) break;
   }
-  return textOfFile(Buffer.concat(chunks)).split("\n")[0] ?? "";
+  return decodeAscii(Buffer.concat(chunks)).split("\n")[0] ?? "";
 }

@@ -1,7 +1,7 @@
 /** The source that the labels name for each host's certificate: a user's secret, or the ACME issuer. Pure. */
 import { onceForEach } from "../../../base/data/memo.ts";
-import { textOfFile } from "../../../base/disk/user-files.ts";
 import { canonicalAddress } from "../../../base/net/ip-address.ts";
+import { decodeAscii } from "../../../base/text/encoding.ts";
 import {
   isValidFor,
   type PemProblem,
@@ -118,7 +118,7 @@ export function tlsUsersOf(snapshot: Snapshot, secretID: string): readonly Servi
 export const certificateInSecret = onceForEach(
   (spec: PayloadSpec): ServerCertificate | SecretProblem => {
     if (spec.driver !== undefined || spec.templating !== undefined) return "indirect";
-    return readServerCertificate(textOfFile(Buffer.from(spec.data, "base64")));
+    return readServerCertificate(decodeAscii(Buffer.from(spec.data, "base64")));
   },
 );
 

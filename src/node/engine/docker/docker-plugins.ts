@@ -6,9 +6,10 @@
 import type { IncomingMessage, RequestOptions } from "node:http";
 import { join, relative } from "node:path";
 import { type Clock, delay } from "../../../base/clock.ts";
-import { readUserFile, textOfFile } from "../../../base/disk/user-files.ts";
+import { readUserFile } from "../../../base/disk/user-files.ts";
 import { ConflictError, messageOf, NotFoundError, SystemError } from "../../../base/errors.ts";
 import { request as httpRequest } from "../../../base/net/node-http.ts";
+import { decodeAscii } from "../../../base/text/encoding.ts";
 import {
   decodeInfo,
   decodePlugin,
@@ -177,7 +178,7 @@ function destinationOf({ url, tls = {} }: PluginAddress) {
   const options: RequestOptions = port === "" ? { host } : { host, port };
   if (protocol !== "https:") return { isSecure: false, options };
   const { caFile, certFile, keyFile } = tls;
-  const pem = (file: string | undefined) => (file ? textOfFile(readUserFile(file)) : undefined);
+  const pem = (file: string | undefined) => (file ? decodeAscii(readUserFile(file)) : undefined);
   const files = { ca: pem(caFile), cert: pem(certFile), key: pem(keyFile) };
   return { isSecure: true, options: { ...options, ...files, rejectUnauthorized: Boolean(caFile) } };
 }

@@ -1,6 +1,6 @@
 /** The address that the Engine has for `host-gateway` in `--host NAME:host-gateway`. Its API does not answer it. */
 import { readFile } from "node:fs/promises";
-import { textOfFile } from "../../../base/disk/user-files.ts";
+import { decodeAscii } from "../../../base/text/encoding.ts";
 import { formatAddress, parseCidr } from "../../../shared/cluster/networks/cidr.ts";
 import { decodeNetwork } from "../../../shared/docker/engine-objects.ts";
 import { decoder, object, optionalText, texts } from "../../../shared/docker/fields.ts";
@@ -13,7 +13,7 @@ const decodeConfig = decoder(
 
 /** The configured address, or else the host's on the default bridge. Undefined on an Engine without that bridge. */
 export async function hostGatewayOf(client: EngineClient): Promise<string | undefined> {
-  const config = await readFile(ENGINE_CONFIG).then(textOfFile, () => "{}");
+  const config = await readFile(ENGINE_CONFIG).then(decodeAscii, () => "{}");
   const network = await client.call("GET", "/networks/bridge").catch(() => undefined);
   return configuredGateway(config) ?? bridgeGateway(network);
 }

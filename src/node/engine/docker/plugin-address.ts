@@ -4,7 +4,7 @@
  */
 import { readdir, readFile, stat } from "node:fs/promises";
 import { join } from "node:path";
-import { textOfFile } from "../../../base/disk/user-files.ts";
+import { userText } from "../../../base/disk/user-files.ts";
 import { SystemError } from "../../../base/errors.ts";
 import { decoder, object, optionalText, text } from "../../../shared/docker/fields.ts";
 
@@ -77,7 +77,7 @@ function pathsOf(directory: string, name: string, extension: string): readonly s
 
 async function textOf(path: string): Promise<string | undefined> {
   try {
-    return textOfFile(await readFile(path));
+    return userText(await readFile(path), path);
   } catch (error) {
     if (["ENOENT", "ENOTDIR"].includes((error as NodeJS.ErrnoException).code ?? "")) {
       return undefined;
