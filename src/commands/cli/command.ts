@@ -6,8 +6,8 @@ export interface Action {
   readonly options: readonly string[];
   /** Of the other flags, these end the command instead: with them, the user expects something else to happen. */
   readonly refuses?: readonly string[];
-  /** Other operands that select the action. "" stands for none. */
-  readonly aliases?: readonly string[];
+  /** The command does this without an operand. */
+  readonly isDefault?: true;
 }
 
 export interface Command {

@@ -87,12 +87,12 @@ async function runCommand(name: string, typed: readonly string[]): Promise<numbe
 
 /** Each command refuses other wrong operands itself. */
 function refuseMistypedOperand(name: string, command: Command, words: readonly string[]): void {
-  const { options = {}, actions = {} } = command;
+  const { options = {} } = command;
   const choices = actionWords(command);
   if (choices.length === 0) return;
   // Later options may belong to a command of Docker's, as in 'weft secret ls -q'.
   const [word = ""] = words[0]?.startsWith("-") ? splitWords(options, words).operands : words;
-  if (Object.values(actions).some(({ aliases }) => aliases?.includes(word))) return;
+  if (word === "") return;
   const meant = closestAction(word, choices) ?? word;
   if (meant === word) return;
   throw new UsageError(

@@ -66,11 +66,14 @@ test("'weft backup -' fails if the archive is incomplete", async () => {
   }
 });
 
-test("both spellings rotate the keys, and both names select the plain format", async () => {
-  const json = await shell("weft gossip rotate-keys --format json", empty);
+test("keys are rotated, and both names select the plain format", async () => {
+  const json = await shell("weft gossip rotate-key --format json", empty);
   assert.deepEqual([json.stdout, json.asked[0]], ["{}\n", "POST /weft/gossip/rotate-key"]);
-  const plain = await shell("weft encryption rotate-key --format text", empty);
+  const plain = await shell("weft encryption rotate-keys --format text", empty);
   assert.deepEqual([plain.status, plain.asked], [0, ["POST /weft/encryption/rotate-keys"]]);
+  const other = await shell("weft gossip rotate-keys", empty);
+  assert.deepEqual([other.status, other.asked], [2, []]);
+  assert.match(other.stderr, /Did you mean 'weft gossip rotate-key'/);
 });
 
 test("a command warns of a flag without effect, and does its work", async () => {

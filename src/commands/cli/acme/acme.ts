@@ -88,7 +88,7 @@ export const acmeCommand: Command = {
   summary: "Order certificates for services' host names, and show their state",
   operands: "[status|enable|disable|retry|renew NAME...|dns ZONE...]",
   actions: {
-    status: { options: ["host", "format"], refuses, aliases: [""] },
+    status: { options: ["host", "format"], refuses, isDefault: true },
     enable: {
       options: ["host", "email", "agree", "directory", "ca", "eab-kid", "eab-hmac-key"],
       refuses,

@@ -21,6 +21,7 @@ ${tables.join("\n\n")}
 
 ## Rules for all commands
 
+- \`--help\` or \`-h\` prints a command's text from this page, as does \`weft help COMMAND\`. \`weft --version\` is \`weft version\`.
 - A flag without effect in the chosen action gets a warning on standard error. It is refused if it suggests another action, as \`--dry-run\` does.
 - \`--format table\` and \`--format text\` mean the same. Keys in \`--format json\` begin with a capital, as in Docker, except those of \`doctor\` and \`lb\`.
 - Wrong usage has the exit status 2, and a failure has 1. In \`why\` and \`rebalance\`, 1 is a result, so a missing service or daemon has 3.

@@ -42,7 +42,7 @@ test("a flag that suggests another action is refused", () => {
   for (const [line, owner] of [
     ["acme disable --revoke", "acme renew"],
     ["acme --email a", "acme enable"],
-    ["volume list --from n1", "volume move"],
+    ["volume ls --from n1", "volume move"],
     ["volume forget a n1 --force", "volume return"],
   ] as const) {
     assert.throws(

@@ -48,12 +48,12 @@ export function unusedFlagWarnings(
 
 function isSelected(
   key: string,
-  { aliases = [] }: Action,
+  { isDefault }: Action,
   operand: string,
   given: Readonly<Record<string, unknown>>,
 ): boolean {
   const [, flag, value] = /--(\S+)(?: (\S+))?/.exec(key) ?? [];
-  if (flag === undefined) return [key, ...aliases].includes(operand);
+  if (flag === undefined) return key === operand || (isDefault === true && operand === "");
   const isOfOperand = key.startsWith("--") || key.startsWith(`${operand} `);
   return (
     isOfOperand && flag in given && (value === undefined || [given[flag]].flat().includes(value))

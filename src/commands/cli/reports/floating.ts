@@ -24,7 +24,7 @@ export const floatingCommand: Command = {
   summary: "List the floating addresses with their holders, or move one",
   operands: "[ls | move ADDRESS NODE]",
   actions: {
-    ls: { options: ["host", "format"], aliases: ["", "list"] },
+    ls: { options: ["host", "format"], isDefault: true },
     move: { options: ["host", "format"] },
   },
   description: [
@@ -39,7 +39,7 @@ export const floatingCommand: Command = {
     const format = choiceOf("format", TABLE_FORMATS, options.format);
     const [verb = "ls", ...rest] = operands;
     if (verb === "move") await move(options.host, rest);
-    else if (!["ls", "list"].includes(verb) || rest.length > 0) {
+    else if (verb !== "ls" || rest.length > 0) {
       throw new UsageError("expected 'ls', or 'move ADDRESS NODE'");
     }
     const answer = (await askDaemon(options.host, "/weft/floating")) as FloatingAnswer;

@@ -15,8 +15,6 @@ const OPTIONS = {
   format: TABLE_FORMAT_OPTION,
 } as const satisfies OptionTable;
 
-const SPELLINGS = ["rotate-key", "rotate-keys"];
-
 export interface KeyReport<Answer> extends Pick<Command, "summary" | "description" | "examples"> {
   /** The API's path of the report. The one that replaces the keys is below it. */
   readonly path: string;
@@ -38,15 +36,14 @@ export function keyReportCommand<Answer>(report: KeyReport<Answer>): Command {
     operands: `[${names.join("|")}]`,
     actions: {
       ...Object.fromEntries(switches.map((name) => [name, { options: ["host", "format"] }])),
-      [rotate]: { options: ["host", "format"], aliases: SPELLINGS },
+      [rotate]: { options: ["host", "format"] },
     },
     options: OPTIONS,
     async run(words) {
       const { operands, flags } = splitWords(OPTIONS, words);
       const options = readOptions(OPTIONS, { words: flags, env: process.env });
       const format = choiceOf("format", TABLE_FORMATS, options.format);
-      const [typed, ...more] = operands;
-      const action = SPELLINGS.includes(typed ?? "") ? rotate : typed;
+      const [action, ...more] = operands;
       if (more.length > 0 || (action !== undefined && !names.includes(action))) {
         const known =
           names.length === 1 ? `the only one is ${rotate}` : `expected one of ${names.join(", ")}`;

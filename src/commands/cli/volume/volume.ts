@@ -41,7 +41,7 @@ export const volumeCommand: Command = {
   summary: "List the local volumes of all nodes, or move them",
   operands: "[ls | policy [stay|leave] | (move|return|forget) VOLUME NODE]",
   actions: {
-    ls: { options: ["host", "format"], refuses, aliases: ["", "list"] },
+    ls: { options: ["host", "format"], refuses, isDefault: true },
     policy: { options: ["host", "format"], refuses },
     move: { options: ["host", "from", "image"], refuses },
     return: { options: ["host", "format", "force"], refuses },
@@ -79,7 +79,7 @@ export const volumeCommand: Command = {
     if (verb === "forget" || verb === "return") {
       const { Message } = await choose(options, verb, rest);
       if (format !== "json") process.stdout.write(`${Message}\n\n`);
-    } else if (!["ls", "list"].includes(verb) || rest.length > 0) {
+    } else if (verb !== "ls" || rest.length > 0) {
       const docker = dockerLine("volume", operands);
       throw new UsageError(
         `expected 'ls', 'policy', 'move VOLUME NODE', 'return VOLUME NODE' or 'forget VOLUME NODE'. Docker's CLI does the rest:\n  ${docker}`,
