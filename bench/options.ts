@@ -6,6 +6,7 @@ export const PARTS = [
   "paths",
   "scale",
   "control",
+  "commands",
   "starts",
   "updates",
   "images",
@@ -26,7 +27,7 @@ export type Part = (typeof PARTS)[number];
 export interface Options {
   readonly parts: readonly Part[];
   readonly isQuick: boolean;
-  /** Parts of the titles of the rows that "overload" measures. Empty for all. */
+  /** Parts of the titles of the rows that "commands" and "overload" measure. Empty for all. */
   readonly rows: readonly string[];
   readonly format: "table" | "json";
   /** The file for the chart of the paths. */
@@ -42,6 +43,7 @@ Measures Weft on hosts of the lab. Needs root. Parts:
   paths       published ports, compared with plain routing and with proxies
   scale       thousands of services in one kernel
   control     joining, deploying and stopping, compared with Docker Swarm
+  commands    deploy, logs, why and the other commands of daily work at two sizes, compared with Docker Swarm
   starts      CPU time for a task's start on two Docker Engines, compared with Docker Swarm
   updates     replacing a service's tasks, compared with Docker Swarm
   images      an image of 500 MB to one and to three nodes, compared with docker save | docker load
@@ -60,7 +62,7 @@ Measures Weft on hosts of the lab. Needs root. Parts:
 Options:
       --only PART      Measure this part; may be given more than once (default all)
       --quick          Fewer rounds and sizes: some minutes
-      --row TEXT       In overload, measure the rows with this text; may be given more than once
+      --row TEXT       In commands and overload, measure the rows with this text; may be given more than once
       --format FORMAT  table or json, on standard output (default table)
       --chart FILE     Draw the paths as SVG. Needs an idle machine
       --page FILE      Replace the users' tables in this Markdown page. Needs an idle machine

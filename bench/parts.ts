@@ -1,4 +1,5 @@
 /** The function that measures each part. */
+import { benchCommands } from "./commands/commands.ts";
 import { benchControl } from "./control/control.ts";
 import { benchDrains } from "./drains/drains.ts";
 import { benchEncryption } from "./encryption/encryption.ts";
@@ -22,6 +23,7 @@ export const ALL_PARTS: Parts = {
   paths: benchPaths,
   scale: benchScale,
   control: benchControl,
+  commands: benchCommands,
   starts: benchStarts,
   updates: benchUpdates,
   images: benchImages,

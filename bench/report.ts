@@ -1,5 +1,7 @@
 /** The whole result. `--format json` prints it, and the tables and the chart are made from it. */
 
+import type { CommandsReport } from "./commands/commands.ts";
+import { renderCommands } from "./commands/table.ts";
 import type { ControlReport } from "./control/control.ts";
 import { renderControl } from "./control/table.ts";
 import type { DrainsReport } from "./drains/drains.ts";
@@ -45,6 +47,7 @@ export interface Report {
   readonly paths?: PathsReport;
   readonly scale?: ScaleReport;
   readonly control?: ControlReport;
+  readonly commands?: CommandsReport;
   readonly starts?: StartsReport;
   readonly updates?: UpdatesReport;
   readonly images?: ImagesReport;
@@ -67,6 +70,7 @@ function renderParts(report: Report): readonly string[] {
     paths: report.paths && renderPaths(report.paths),
     scale: report.scale && renderScale(report.scale),
     control: report.control && renderControl(report.control),
+    commands: report.commands && renderCommands(report.commands),
     starts: report.starts && renderStarts(report.starts),
     updates: report.updates && renderUpdates(report.updates),
     images: report.images && renderImages(report.images),

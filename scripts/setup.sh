@@ -52,7 +52,7 @@ programs="pg_ctlcluster:postgresql etcdctl:etcd-client redis-server:redis-server
 machines="qemu-system-x86_64:qemu-system-x86 mmdebstrap:mmdebstrap mkfs.ext4:e2fsprogs ssh:openssh-client faketime:faketime"
 kernels="qemu-system-x86_64:qemu-system-x86 mmdebstrap:mmdebstrap modprobe:kmod cpio:cpio xz:xz-utils"
 release="slirp4netns:slirp4netns original-awk:original-awk rpmbuild:rpm $soak $machines $kernels"
-bench="$soak wg:wireguard-tools perf:linux-perf keepalived:keepalived wrk:wrk iperf3:iperf3 caddy:caddy h2load:nghttp2-client $stream
+bench="$soak wg:wireguard-tools perf:linux-perf keepalived:keepalived wrk:wrk iperf3:iperf3 /usr/bin/time:time caddy:caddy h2load:nghttp2-client $stream
   /usr/lib/python3/dist-packages/requests/__init__.py:python3-requests /usr/share/nodejs/ws/package.json:node-ws"
 
 main() {
@@ -65,7 +65,7 @@ main() {
     soak) need_lab; install_packages "$required $soak $(npm_package)"; install_docker_cli; install_proxies ;;
     programs) need_lab; install_packages "$required $programs $(npm_package)"; install_docker_cli ;;
     search) need_lab; install_packages "$required $test $slow $soak $programs $kernels"; install_docker_cli; install_proxies ;;
-    bench) need_lab; install_packages "$required $bench $(npm_package)"; install_proxies ;;
+    bench) need_lab; install_packages "$required $bench $(npm_package)"; install_docker_cli; install_compose; install_proxies ;;
     deps) install_modules; link_node; return ;;
     *) fail "unknown argument $1; it takes none, 'test', 'slow', 'release', 'machines', 'soak', 'programs', 'search', 'bench' or 'deps'" ;;
   esac
