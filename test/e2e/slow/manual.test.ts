@@ -108,9 +108,10 @@ describe("the manual", { skip }, () => {
     await setOthers("active");
   });
 
-  it("shows the README's deploy", async () => {
+  it("shows the README's deploy and published port", async () => {
     await new Guide("../README.md", swarm.lab, { env: withIssuer.env ?? {} }).finish();
     await swarm.remove("hello_web");
+    await swarm.remove("my-app");
   });
 
   it("publishes and restricts ports", () =>

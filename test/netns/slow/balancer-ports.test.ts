@@ -20,7 +20,7 @@ const TARGET_PORT = 81;
 it("repeats at most one SYN in 1,000 with a range of source ports for each node", {
   skip: whyNot(),
 }, async () => {
-  const guide = readFileSync(join(REPOSITORY, "docs/guides/balancing.md"), "utf8");
+  const guide = readFileSync(join(REPOSITORY, "src/node/datapath/ACCESS.md"), "utf8");
   const servers = guide.match(/server n\d .* source .*/g) ?? [];
   assert.equal(servers.length, 2);
   await using lab = await Lab.make(["h1", "h2"]);
