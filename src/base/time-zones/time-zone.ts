@@ -13,6 +13,8 @@ export const HOST_ZONES = "/usr/share/zoneinfo";
 
 /** Undefined if the host has no usable file for the zone. Throws RangeError for a name that is no zone. */
 export function timeZoneOf(name: string, directory = HOST_ZONES): TimeZone | undefined {
+  // The default zone spares the manager the cost of `Intl`.
+  if (name === "UTC") return fixedZone(name);
   // "us/eastern" becomes "America/New_York". But "Asia/Kolkata" becomes "Asia/Calcutta", which Debian 13 has no file for.
   const { timeZone } = new Intl.DateTimeFormat("en", { timeZone: name }).resolvedOptions();
   if (/^(UTC|[+-]\d\d:\d\d)$/.test(timeZone)) return fixedZone(timeZone);
