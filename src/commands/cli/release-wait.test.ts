@@ -104,3 +104,28 @@ it("a failed job that a rollback has left does not fail it", async () => {
   assert.equal((await wait([second], [{ Name: "shop_job", Action: "job" }])).status, 0);
   assert.equal((await wait([second])).status, 1);
 });
+
+it("a result ends the wait within 250 ms, and a slow manager is asked only once a second", async () => {
+  const questionsUntil = async (resultMs: number, answerMs: number) => {
+    let nowMs = 0;
+    const asked: number[] = [];
+    const ask = async (path: string) => {
+      if (!path.endsWith("/releases")) return { Services: [], Nodes: [], Outdated: false };
+      asked.push(nowMs);
+      const result = nowMs < resultMs ? "under way" : "good";
+      nowMs += answerMs;
+      return [release(2, result)];
+    };
+    await awaitRelease({
+      stack: "shop",
+      committed: { Release: 2, IsNew: true, Services: [], Refusals: [], Others: [], Warnings: [] },
+      limitMs: 60_000,
+      ask,
+      clock: { monotonic: () => nowMs, sleep: async (ms) => (nowMs += ms) },
+      watch: () => {},
+    });
+    return asked;
+  };
+  assert.deepEqual(await questionsUntil(300, 0), [0, 250, 500]);
+  assert.deepEqual(await questionsUntil(2_000, 500), [0, 1_500, 3_000]);
+});

@@ -16,7 +16,10 @@ import { askWithOutput } from "./reports/late-output.ts";
 import { describeNamed, EXIT } from "./reports/why-text.ts";
 import { awaitVerdict, type Wait } from "./reports/why-wait.ts";
 
-const PAUSE_MS = 1_000;
+/** The pause between two questions is a multiple of an answer's time, so a large stack does not keep the manager busy. */
+const PAUSE_FACTOR = 4;
+const PAUSE_MS_MIN = 250;
+const PAUSE_MS_MAX = 1_000;
 
 export interface ReleaseWait {
   readonly stack: string;
@@ -142,18 +145,21 @@ async function awaitState(
 ): Promise<State> {
   let state: State | undefined;
   for (;;) {
-    const isLate = wait.clock.monotonic() >= endMs;
+    const askedMs = wait.clock.monotonic();
+    const isLate = askedMs >= endMs;
+    let pauseMs = PAUSE_MS_MAX;
     try {
       state = await askState(wait);
       wait.watch(linesOf(state.why, "waiting for a leader"));
       if (isFinal(state) && !state.why.Outdated) return state;
+      pauseMs = Math.max(PAUSE_MS_MIN, PAUSE_FACTOR * (wait.clock.monotonic() - askedMs));
     } catch (error) {
       if (isLate && state === undefined) throw error;
       const line = `waiting for the manager: ${messageOf(error)}`;
       wait.watch(linesOf({ ...(state?.why ?? NOTHING), Outdated: true }, line));
     }
     if (isLate && state !== undefined) return state;
-    await wait.clock.sleep(PAUSE_MS);
+    await wait.clock.sleep(Math.min(pauseMs, PAUSE_MS_MAX));
   }
 }
 
