@@ -48,7 +48,7 @@ export function attachmentsOf(project: Project, key: string, service: Section): 
 /** The names that Compose's containers in this network resolve to the service. */
 function namesOf(project: Project, key: string, service: Section, network: string): string[] {
   const links = [...project.services.values()]
-    .filter((other) => other.named("networks").has(network))
+    .filter((other) => other.has("links") && other.named("networks").has(network))
     .flatMap((other) => other.texts("links") ?? [])
     .map((link) => link.split(":"));
   return [

@@ -1,4 +1,5 @@
 /** `depends_on` becomes the label `weft.after`, which has no conditions: the kind of the awaited service decides. */
+import { onceForEach } from "../../base/data/memo.ts";
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { hasCheck } from "./health-check.ts";
 import { type Project, stackName } from "./project.ts";
@@ -10,12 +11,19 @@ const COMPLETED = "service_completed_successfully";
 export type Awaited = "completion" | "start" | "nothing";
 
 export function awaitedOf({ services }: Project, key: string): Awaited {
-  const conditions = [...services.values()].flatMap(
-    (service) => service.named("depends_on").get(key)?.text("condition") ?? [],
+  const conditions = (dependenciesOn(services).get(key) ?? []).flatMap(
+    ([, dependency]) => dependency.text("condition") ?? [],
   );
   if (conditions.includes(COMPLETED)) return "completion";
   return conditions.length > 0 ? "start" : "nothing";
 }
+
+const dependenciesOn = onceForEach((services: Project["services"]) =>
+  Map.groupBy(
+    [...services.values()].flatMap((service) => [...service.named("depends_on")]),
+    ([key]) => key,
+  ),
+);
 
 /** With the names of the file's own label. */
 export function namesToAwait(project: Project, service: Section): readonly string[] {

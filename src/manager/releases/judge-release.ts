@@ -51,10 +51,9 @@ export function judgeRelease(
     judged.push({ ...change, spec, service });
   }
   const pauses = (name: string) => release.choices[name]?.includes("pause") === true;
-  const failed = judged.flatMap((each) => {
-    const others = judged.filter((other) => other !== each);
-    const starts = others.map(({ service }) => answersFromMs(snapshot, service));
-    const countsFromMs = Math.max(Date.parse(release.createdAt), ...starts);
+  const starts = judged.map(({ service }) => answersFromMs(snapshot, service));
+  const failed = judged.flatMap((each, at) => {
+    const countsFromMs = Math.max(Date.parse(release.createdAt), ...starts.toSpliced(at, 1));
     const failure = failureIn({ snapshot, nowMs, countsFromMs }, each.service, pauses(each.name));
     return failure ? { failure, undoes: isNew(each) && !pauses(each.name) } : [];
   });

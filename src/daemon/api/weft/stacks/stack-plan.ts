@@ -83,7 +83,7 @@ export function planDeploy(tx: Transaction, deploy: Deploy): Plan {
       : [
           ...writeEach(tx, stored, specs, (spec, service) => {
             services.push(writeService(tx, deploy, spec, service));
-            if (deploy.logins[spec.name] === "") removeLogin(tx, spec.name);
+            if (service && deploy.logins[spec.name] === "") removeLogin(tx, service.id);
           }),
           ...sharedMountRefusals(specs, left),
         ];
@@ -100,8 +100,8 @@ export function planDeploy(tx: Transaction, deploy: Deploy): Plan {
   };
 }
 
-function removeLogin(tx: Transaction, name: string): void {
-  const { registryAuth, ...service } = findService(tx, name);
+function removeLogin(tx: Transaction, id: string): void {
+  const { registryAuth, ...service } = findService(tx, id);
   if (registryAuth !== undefined) tx.put("service", service);
 }
 
