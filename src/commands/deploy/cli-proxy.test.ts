@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { it, type TestContext } from "node:test";
 import { ask, startFakeEngineApi } from "../../daemon/api/testing/fake-engine-api.ts";
 import { startCliProxy, type Writes } from "./cli-proxy.ts";
+import { RegistryLookups } from "./registry-lookups.ts";
 
 async function stage(t: TestContext) {
   const writes: Writes = { networks: [], secrets: [], configs: [], services: [], logins: {} };
@@ -12,6 +13,7 @@ async function stage(t: TestContext) {
   const proxy = await startCliProxy({
     socketPath,
     daemonSocketPath,
+    lookups: new RegistryLookups(daemonSocketPath),
     heldBack: writes,
   });
   t.after(async () => {
@@ -70,3 +72,17 @@ for (const [what, image, login, [anonymous, withLogin], stored, logins] of [
     assert.deepEqual([writes.logins["web"], sent()], [stored && header, logins]);
   });
 }
+
+it("the services of one image share its lookups, and so its digest", async (t) => {
+  const { daemon, send, writes } = await stage(t);
+  const hasLogin = () => "x-registry-auth" in (daemon.seen.at(-1)?.headers ?? {});
+  t.mock.method(daemon.answers, "get", () => [hasLogin() ? 200 : 401, `${daemon.seen.length}`]);
+  const answers: string[] = [];
+  for (const [Name, image] of Object.entries({ a: "app:1", b: "app:2", c: "docker.io/app:1" })) {
+    answers.push((await send("GET", `/v1.41/distribution/${image}/json`, undefined, ADA)).text);
+    await send("POST", "/services/create", { Name, Labels: { "com.docker.stack.image": image } });
+  }
+  assert.deepEqual([answers, daemon.seen.length], [["2", "4", "2"], 4]);
+  assert.equal(new Set(Object.values(writes.logins)).size, 1);
+  assert.notEqual(writes.logins["c"] ?? "", "");
+});

@@ -1,6 +1,6 @@
 /** A socket between `docker stack deploy` and the daemon. It holds back the CLI's writes, and so learns them. */
 import { once } from "node:events";
-import type { IncomingHttpHeaders, IncomingMessage, Server, ServerResponse } from "node:http";
+import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import { buffer, json } from "node:stream/consumers";
 import { pipeline } from "node:stream/promises";
 import { type Json, listOf, recordOf, stringOf } from "../../base/data/decode.ts";
@@ -8,7 +8,8 @@ import { InvalidParameterError, messageOf, UnavailableError } from "../../base/e
 import { newID } from "../../base/ids.ts";
 import { createServer, request } from "../../base/net/node-http.ts";
 import { isBuildName } from "../../shared/cluster/build-names.ts";
-import { isSameImage } from "../../shared/cluster/image-names.ts";
+import { fullNameOf } from "../../shared/cluster/image-names.ts";
+import { LOGIN_HEADER, type LookupAnswer, type RegistryLookups } from "./registry-lookups.ts";
 
 /** The bodies of the creations and updates, by the first part of their path. */
 export interface Writes extends Readonly<Record<Kind, Json[]>> {
@@ -23,16 +24,17 @@ type Kind = "networks" | "secrets" | "configs" | "services";
 export interface CliProxyInit {
   readonly socketPath: string;
   readonly daemonSocketPath: string;
+  readonly lookups: RegistryLookups;
   /** Gets the writes instead of the daemon. */
   readonly heldBack: Writes;
 }
 
-/** By the image's name, the login with which its registry has answered. It is empty if the registry has asked for none. */
+/** By the image's full name, the login with which its registry has answered. It is empty if the registry has asked for none. */
 type Logins = Map<string, string>;
 
 const PATH = /^(?:\/v[\d.]+)?\/(networks|secrets|configs|services)(\/[^?]*)?(?:\?|$)/;
 const LOOKUP = /^(?:\/v[\d.]+)?\/distribution\/([^?]+)\/json(?:\?|$)/;
-const LOGIN_HEADER = "x-registry-auth";
+const JSON_TYPE = { "Content-Type": "application/json" };
 const CREDENTIALS = ["password", "auth", "identitytoken", "registrytoken"];
 /** A login can be a long token. The daemon has the same limit. */
 const HEADER_BYTES_MAX = 1024 * 1024;
@@ -76,9 +78,12 @@ async function answer(
   // The CLI skips a network that exists, and the plan has to compare it with the file.
   if (kind === "networks" && rest === undefined) return reply(response, 200, []);
   const image = LOOKUP.exec(url)?.[1];
-  const passed = await (image === undefined
-    ? pass(init, incoming, incoming.headers, body)
-    : lookUp(init, incoming, (login) => logins.set(decodeURIComponent(image), login)));
+  if (image !== undefined) {
+    const login = String(incoming.headers[LOGIN_HEADER] ?? "");
+    const found = await lookUp(init, logins, decodeURIComponent(image), login);
+    return void response.writeHead(found.status, JSON_TYPE).end(found.body);
+  }
+  const passed = await pass(init, incoming, body);
   const isPayloadList = (kind === "secrets" || kind === "configs") && rest === undefined;
   if (held !== undefined && isPayloadList && passed.statusCode === 200) {
     // The CLI looks for the IDs of those that it has just created.
@@ -90,18 +95,16 @@ async function answer(
 
 /** Asks without the login first. A personal token can often write too, and each node with a task would get it. */
 async function lookUp(
-  init: CliProxyInit,
-  incoming: IncomingMessage,
-  onFound: (login: string) => void,
-): Promise<IncomingMessage> {
-  const { [LOGIN_HEADER]: login, ...others } = incoming.headers;
-  const anonymous = await pass(init, incoming, others);
-  if (anonymous.statusCode === 200) onFound("");
-  if (anonymous.statusCode === 200 || !hasCredentials(login)) return anonymous;
-  anonymous.resume();
-  const withLogin = await pass(init, incoming, incoming.headers);
-  if (withLogin.statusCode === 200) onFound(String(login));
-  return withLogin;
+  { lookups }: CliProxyInit,
+  logins: Logins,
+  image: string,
+  login: string,
+): Promise<LookupAnswer> {
+  const anonymous = await lookups.ask(image);
+  const used = anonymous.status === 200 || !hasCredentials(login) ? "" : login;
+  const found = await lookups.ask(image, used);
+  if (found.status === 200) logins.set(fullNameOf(image), used);
+  return found;
 }
 
 /** Undefined if the registry has not answered. The service then keeps its login, which may be a colleague's. */
@@ -109,14 +112,13 @@ function loginOf({ Labels }: Json, logins: Logins): string | undefined {
   // The spec's own image has the digest by now.
   const image = stringOf(recordOf(Labels)["com.docker.stack.image"]) ?? "";
   if (isBuildName(image)) return "";
-  return [...logins].find(([name]) => isSameImage(name, image))?.[1];
+  return logins.get(fullNameOf(image));
 }
 
 function pass(
   { daemonSocketPath: socketPath }: CliProxyInit,
-  { method, url: path }: IncomingMessage,
-  headers: IncomingHttpHeaders,
-  body?: Buffer,
+  { method, url: path, headers }: IncomingMessage,
+  body: Buffer,
 ): Promise<IncomingMessage> {
   return new Promise((resolve, reject) => {
     request({ socketPath, method, path, headers }, resolve)
@@ -127,9 +129,9 @@ function pass(
   });
 }
 
-function hasCredentials(login: string | readonly string[] | undefined): boolean {
+function hasCredentials(login: string): boolean {
   try {
-    const fields = recordOf(JSON.parse(Buffer.from(String(login), "base64url").toString()));
+    const fields = recordOf(JSON.parse(Buffer.from(login, "base64url").toString()));
     return CREDENTIALS.some((key) => Boolean(fields[key]));
   } catch {
     return false;
@@ -137,5 +139,5 @@ function hasCredentials(login: string | readonly string[] | undefined): boolean 
 }
 
 function reply(response: ServerResponse, status: number, body: unknown): void {
-  response.writeHead(status, { "Content-Type": "application/json" }).end(JSON.stringify(body));
+  response.writeHead(status, JSON_TYPE).end(JSON.stringify(body));
 }

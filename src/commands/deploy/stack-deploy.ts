@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { runProgram } from "../../base/process/program.ts";
 import { dockerCliVersion } from "../compose/compose-program.ts";
 import { startCliProxy, type Writes } from "./cli-proxy.ts";
+import { RegistryLookups } from "./registry-lookups.ts";
 
 export interface Workplace {
   /** With it, Docker's CLI reaches the cluster. DOCKER_HOST is a socket of this machine. */
@@ -11,6 +12,11 @@ export interface Workplace {
   readonly directory: string;
   /** Ends the programs that run. */
   readonly signal: AbortSignal;
+}
+
+/** All rehearsals of one deploy share it. */
+export interface Stage extends Workplace {
+  readonly lookups: RegistryLookups;
 }
 
 export interface Stack {
@@ -41,12 +47,20 @@ const DIGEST_WARNING =
 /** The CLI's error for a credential helper that is missing or fails. */
 const HELPER_ERROR = /error getting credentials.*/;
 
+export function stageIn(workplace: Workplace): Stage {
+  return { ...workplace, lookups: new RegistryLookups(daemonSocketOf(workplace.environment)) };
+}
+
+function daemonSocketOf(environment: NodeJS.ProcessEnv): string {
+  return (environment["DOCKER_HOST"] ?? "").slice("unix://".length);
+}
+
 /** A broken credential helper stops the CLI at the first image. Public images and builds need no login. */
-export async function rehearse(stack: Stack, workplace: Workplace): Promise<CliRun> {
-  const first = await run(stack, workplace, ["--with-registry-auth"]);
+export async function rehearse(stack: Stack, stage: Stage): Promise<CliRun> {
+  const first = await run(stack, stage, ["--with-registry-auth"]);
   const error = first.hasFailed ? HELPER_ERROR.exec(first.messages)?.[0] : undefined;
   if (error === undefined) return first;
-  const second = await run(stack, workplace, []);
+  const second = await run(stack, stage, []);
   const { services, logins } = second.writes;
   const unknown = services
     .map(({ Name }) => String(Name))
@@ -58,14 +72,15 @@ export async function rehearse(stack: Stack, workplace: Workplace): Promise<CliR
 
 async function run(
   { name, files, input }: Stack,
-  { environment, directory, signal }: Workplace,
+  { environment, directory, signal, lookups }: Stage,
   flags: readonly string[],
 ): Promise<CliRun> {
   const writes: Writes = { networks: [], secrets: [], configs: [], services: [], logins: {} };
   const socketPath = join(directory, "cli.sock");
   await using proxy = await startCliProxy({
     socketPath,
-    daemonSocketPath: (environment["DOCKER_HOST"] ?? "").slice("unix://".length),
+    daemonSocketPath: daemonSocketOf(environment),
+    lookups,
     heldBack: writes,
   });
   let hasReadFiles = false;

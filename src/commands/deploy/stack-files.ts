@@ -11,7 +11,7 @@ import { decodeAscii } from "../../base/text/encoding.ts";
 import type { ComposeOptions } from "../compose/compose-program.ts";
 import { PathProbe } from "../compose/path-probe.ts";
 import type { Writes } from "./cli-proxy.ts";
-import { rehearse, type Stack, type Workplace } from "./stack-deploy.ts";
+import { rehearse, type Stack, type Stage } from "./stack-deploy.ts";
 import { mountsIn } from "./written-services.ts";
 
 /** YAML's comments, quoted texts, brackets and other words. */
@@ -55,14 +55,14 @@ export function versionOf(text: string): string | undefined {
 }
 
 /** Refuses a file that Docker's CLI would misread. A conversion would change the meaning of its other keys. */
-export async function rehearseStackFile(stack: Stack, workplace: Workplace): Promise<Writes> {
-  const { hasFailed, hasReadFiles, messages, writes } = await rehearse(stack, workplace);
+export async function rehearseStackFile(stack: Stack, stage: Stage): Promise<Writes> {
+  const { hasFailed, hasReadFiles, messages, writes } = await rehearse(stack, stage);
   // A lost connection is no fault of the file.
   if (hasFailed && hasReadFiles) throw new InvalidParameterError(messages);
   const reason =
     hasFailed || messages.includes("Ignoring ")
       ? `Docker's CLI: ${messages}`
-      : await needOfCompose(stack, workplace, writes);
+      : await needOfCompose(stack, stage, writes);
   if (reason === undefined) return writes;
   throw new InvalidParameterError(
     `the file has 'version: 3', so it is read as by 'docker stack deploy'.\n${reason}\nCorrect that, or remove 'version' to have it read as a Compose file, with Compose's defaults.`,
@@ -72,11 +72,11 @@ export async function rehearseStackFile(stack: Stack, workplace: Workplace): Pro
 /** Rehearses again with other values for the variables of `.env`, and with a `PathProbe`. */
 async function needOfCompose(
   stack: Stack,
-  workplace: Workplace,
+  stage: Stage,
   writes: Writes,
 ): Promise<string | undefined> {
   const directory = directoryOf(stack.files);
-  const variables = await ignoredVariables(stack, workplace);
+  const variables = await ignoredVariables(stack, stage);
   if (variables.length === 0 && bindSourcesIn(writes).length === 0) return undefined;
   using probe = new PathProbe();
   const marks = Object.fromEntries(variables.map((name) => [name, MARK]));
@@ -87,7 +87,7 @@ async function needOfCompose(
     writes: probed,
   } = await rehearse(
     { ...stack, files: stack.files.map((file) => (file === "-" ? file : probe.moved(file))) },
-    { ...workplace, environment: { ...probe.environment(workplace.environment), ...marks } },
+    { ...stage, environment: { ...probe.environment(stage.environment), ...marks } },
   );
   if (hasFailed ? messages.includes(MARK) || !hasReadFiles : JSON.stringify(probed).includes(MARK))
     return "Docker's CLI would ignore the variables of .env. Export them in your shell.";
@@ -99,7 +99,7 @@ async function needOfCompose(
 /** The names in `.env` that the shell does not set, and that the files may use. */
 async function ignoredVariables(
   { files, input }: Stack,
-  { environment }: Workplace,
+  { environment }: Stage,
 ): Promise<readonly string[]> {
   const path = join(directoryOf(files), ".env");
   if (!existsSync(path)) return [];

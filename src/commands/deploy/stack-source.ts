@@ -1,4 +1,5 @@
 /** Turns the user's files into a stack, and learns the writes of its deploy. Nothing changes in the cluster. */
+import { type Json, recordOf, stringOf } from "../../base/data/decode.ts";
 import { replaceFile } from "../../base/disk/files.ts";
 import { InvalidParameterError } from "../../base/errors.ts";
 import { findCompose, servicesOfAllProfiles } from "../compose/compose-program.ts";
@@ -10,7 +11,7 @@ import { filesOf, refuseUnnamedOverride } from "../compose/read-files.ts";
 import { type Build, builtImagesOf, withBuiltImages } from "./built-images.ts";
 import type { Writes } from "./cli-proxy.ts";
 import type { ProjectPaths } from "./data-plan.ts";
-import { rehearse, type Stack, type Workplace } from "./stack-deploy.ts";
+import { rehearse, type Stack, stageIn, type Workplace } from "./stack-deploy.ts";
 import { isStackFile, projectNameOf, rehearseStackFile } from "./stack-files.ts";
 
 export interface SourceInit {
@@ -47,7 +48,7 @@ export async function readSource(init: SourceInit): Promise<Source> {
   print([filesLine({ files, envFiles: [] })]);
   const name = options.stack ?? options["project-name"] ?? projectNameOf(files);
   const stack = { name, files, input, built: new Set<string>() };
-  const writes = await rehearseStackFile(stack, workplace);
+  const writes = await rehearseStackFile(stack, stageIn(workplace));
   return { stack, writes, isConverted: false, files, paths: { own: [], created: [] } };
 }
 
@@ -75,19 +76,26 @@ async function readComposeProject(init: SourceInit & Pick<FilesInit, "compose">)
   const json = withBuiltImages(converted.stack, images);
   const built = new Set(images.map(({ key }) => `${name}_${key}`));
   const stack = { name, files: ["-"], input: formatStack(json), built };
-  const { hasFailed, messages, writes } = await rehearse(stack, workplace);
+  const stage = stageIn(workplace);
+  void stage.lookups.askAhead(imagesIn(json));
+  const [{ hasFailed, messages, writes }, ofProfiles] = await Promise.all([
+    rehearse(stack, stage),
+    servicesOfAllProfiles(compose, options, input),
+  ]);
   if (hasFailed) throw new InvalidParameterError(messages);
   return {
     stack,
     writes,
     isConverted: true,
-    ofProfiles: (await servicesOfAllProfiles(compose, options, input)).map(
-      (key) => `${name}_${key}`,
-    ),
+    ofProfiles: ofProfiles.map((key) => `${name}_${key}`),
     files: read.files,
     paths: { own: converted.paths, created: converted.createdPaths },
     ...(images.length > 0 && {
       build: { compose, options, directory: read.directory, project: converted.project, images },
     }),
   };
+}
+
+function imagesIn({ services }: Json): readonly string[] {
+  return Object.values(recordOf(services)).flatMap((it) => stringOf(recordOf(it)["image"]) ?? []);
 }

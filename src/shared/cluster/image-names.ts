@@ -47,7 +47,8 @@ export function isSameImage(one: string, other: string): boolean {
   return fullNameOf(one) === fullNameOf(other);
 }
 
-function fullNameOf(text: string): string {
+/** As `docker.io/library/nginx:latest`. */
+export function fullNameOf(text: string): string {
   return formatImageReference({ ...parseImageReference(text), name: repositoryOf(text) });
 }
 
