@@ -22,6 +22,8 @@ const POLL_MS = 50;
  */
 const SILENT_POLLS = 15_000 / POLL_MS;
 const SILENT = `it was silent for ${(SILENT_POLLS * POLL_MS) / 1_000} s, and no longer leads`;
+/** TCP probes an idle connection after this time. A followed log would not notice that the leader's host has restarted. */
+const KEEP_ALIVE_MS = 15_000;
 /** The time for a connection to a starved leader. The wait for a lost one ends earlier, with the election. */
 const CONNECT_MS = 10_000;
 
@@ -61,7 +63,7 @@ export async function sendToLeader(
   }, POLL_MS);
   try {
     socket = await Promise.race([connecting, lost.promise]);
-    socket.once("close", () => clearInterval(watching));
+    socket.setKeepAlive(true, KEEP_ALIVE_MS).once("close", () => clearInterval(watching));
     return await sendRequest(socket, request);
   } catch (error) {
     clearInterval(watching);

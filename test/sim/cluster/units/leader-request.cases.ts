@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { mock } from "node:test";
 import { silentLogger } from "../../../../src/base/logger.ts";
 import { sendToLeader } from "../../../../src/daemon/manager/leader-request.ts";
 import { LoopbackCluster } from "../../../../src/daemon/testing/loopback-cluster.ts";
@@ -58,6 +59,16 @@ test("a request waits for a former leader through its pauses, and ends when it i
   assert.ok(performance.now() - askedAt <= 15_100);
 });
 
+test("an open answer ends if its leader's host has restarted before anybody missed it", async () => {
+  await using former = await formerLeader();
+  await former.write("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n");
+  const log = (await former.answer).toArray();
+  former.restartHost();
+  const lostAt = performance.now();
+  await assert.rejects(log, /aborted|ECONNRESET/);
+  assert.ok(performance.now() - lostAt <= 30_000);
+});
+
 test("a manager's port closes after the answer to a request that it has accepted", async () => {
   await using former = await formerLeader();
   const stopping = former.server.stop();
@@ -98,6 +109,13 @@ async function formerLeader() {
     async write(text: string) {
       await new Promise((resolve) => socket.write(text, resolve));
       await setTimeout(1);
+    },
+    /** The host loses the connection without closing it, and leads again. */
+    restartHost() {
+      const down = mock.getter(socket.process.host, "isUp", () => false);
+      socket.destroy();
+      down.mock.restore();
+      store.leader = leader;
     },
     async [Symbol.asyncDispose]() {
       socket.destroy();
