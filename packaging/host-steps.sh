@@ -37,19 +37,16 @@ mention_swarm_mode() {
 restart_units() {
   [ -d /run/systemd/system ] || return 0
   systemctl daemon-reload
-  stop_closed_socket
   systemctl -q is-enabled weft.service || systemctl -q is-active weft.service || return 0
   systemctl start weft-keeper.service || true
   systemctl restart weft.service || report_failed_start
 }
 
-# Version 0.3.0 lacks this unit. After a return to it, systemd closes the socket and still calls the unit active.
-stop_closed_socket() {
-  grep -q ' /run/weft/discovery.sock$' /proc/net/unix || systemctl stop weft-discovery.socket || true
-}
-
+# The daemon's last line names the step, as the reboot after a skipped release.
 report_failed_start() {
   echo "weft: the daemon does not start. See 'weft doctor' and 'journalctl -u weft'" >&2
+  journalctl --sync 2>/dev/null || true
+  journalctl -q -b -u weft -n 20 -o cat 2>/dev/null | grep '^weft daemon: ' | tail -n 1 >&2
 }
 
 stop_units() {

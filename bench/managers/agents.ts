@@ -94,7 +94,6 @@ async function joined(advertiseAddr: string, dataDir: string) {
   for (let tries = 1; ; tries++) {
     try {
       return await joinCluster({
-        managerPort: 2377,
         remoteAddrs: managers,
         token,
         availability: "active",

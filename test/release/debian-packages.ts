@@ -21,10 +21,14 @@ export async function buildPackage(): Promise<string> {
  * Builds the earlier release's package with that release's own script. It takes the npm packages of this checkout and
  * the etcd of the present package, so nothing is downloaded.
  */
-export async function buildEarlierPackage(present: string, directory: string): Promise<string> {
+export async function buildEarlierPackage(
+  present: string,
+  directory: string,
+  commit = EARLIER.commit,
+): Promise<string> {
   const [sources, tree] = [join(directory, "sources"), join(directory, "tree")];
   const archive = join(directory, "sources.tar");
-  await runOk(["git", "-C", REPOSITORY, "archive", "-o", archive, EARLIER.commit]);
+  await runOk(["git", "-C", REPOSITORY, "archive", "-o", archive, commit]);
   mkdirSync(sources);
   await runOk(["tar", "-C", sources, "-xf", archive]);
   symlinkSync(join(REPOSITORY, "node_modules"), join(sources, "node_modules"));

@@ -135,12 +135,10 @@ function tests(release: Release): void {
     for (const host of hosts) await host.shows(PROXY_SOCKETS, /LISTEN/);
     for (const host of hosts) await change(host, earlier);
     for (const host of hosts) assert.match(await host.sh(PROXY_SOCKETS), /LISTEN/);
-    // An earlier version may not know where the Engine's socket is.
-    assert.equal((await n1.run(["readlink", "/run/docker.sock"])).stdout, "");
+    assert.equal(await n1.sh("readlink /run/docker.sock"), "weft.sock");
     for (const host of hosts) await change(host, present);
     assert.deepEqual((await load.stop()).errors, {});
     assert.deepEqual(await containers(), tasks);
-    for (const host of hosts) await host.sh("weft docker-socket cluster");
     await cluster.clear();
   });
 

@@ -377,6 +377,12 @@ const PROBLEMS: readonly (readonly [string, HostFacts, "warn" | "fail", RegExp])
 ];
 
 describe("weft doctor", () => {
+  it("names the reboot on a host that an old release still runs on", () => {
+    const findings = findingsOf({ ...well, member: undefined, hasOldKeeper: true });
+    assert.match(renderFindings(findings), /before 0\.8\.0.*reboot/s);
+    assert.equal(exitCodeOf(findings), 1);
+  });
+
   it("does not report the ports of a member that its managers refuse", () => {
     const member = {
       isManager: false,

@@ -8,6 +8,7 @@ import { LEAVE_SWARM_MODE } from "../../daemon/host/engine-swarm-mode.ts";
 import { diskProblems, flowProblems } from "../../node/agent/host/host-checks.ts";
 import { textsOf } from "../../shared/cluster/nodes/host-problem-texts.ts";
 import { portReasonKind } from "../../shared/cluster/stored-texts.ts";
+import { OLD_HOST } from "../../shared/protocol/old-releases.ts";
 import { clusterFindings, GOSSIP_PORTS } from "./cluster-checks.ts";
 import { crashFindings } from "./crash-checks.ts";
 import { settingFindings } from "./engine-setting-checks.ts";
@@ -189,7 +190,8 @@ function disk({ engine: found }: HostFacts): Finding[] {
   });
 }
 
-function daemon({ member }: HostFacts): Finding[] {
+function daemon({ member, hasOldKeeper }: HostFacts): Finding[] {
+  if (hasOldKeeper) return [fail("upgrade", OLD_HOST.problem, OLD_HOST.fix)];
   if (member === undefined) {
     return [warn("daemon", "no weft daemon answers", `start it: ${installation.startCommand}`)];
   }

@@ -162,6 +162,8 @@ export interface HostFacts {
   readonly member: MemberFacts | undefined;
   /** The published ports that the keeper could not reserve; undefined when no keeper answers. */
   readonly conflictingPorts: readonly PortFacts[] | undefined;
+  /** The keeper belongs to a release that this one does not take over. */
+  readonly hasOldKeeper?: true;
   /** Published SCTP ports, as "3868/sctp", if this host's kernel has no SCTP. */
   readonly unservedPorts: readonly string[];
   readonly managers: readonly ManagerFacts[];

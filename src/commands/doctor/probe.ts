@@ -30,10 +30,11 @@ import { dataDirectoriesOf, disksOf } from "../../node/engine/docker/engine-disk
 import { HTTPKeeperClient } from "../../node/keeper/client.ts";
 import { ownInterfaces } from "../../node/keeper/own-interfaces.ts";
 import { hasSCTP } from "../../node/keeper/ports/sctp-port.ts";
-import { KEEPER_SOCKET, type PortResult } from "../../node/keeper/protocol.ts";
+import { KEEPER_SOCKET, type KeeperStatus, type PortResult } from "../../node/keeper/protocol.ts";
 import { byReason } from "../../shared/cluster/ports/port-texts.ts";
 import { HTTP_PORT, HTTPS_PORT } from "../../shared/cluster/routes/http-labels.ts";
 import { decodeInfo, type EngineInfo } from "../../shared/docker/engine-objects.ts";
+import { isOldRelease } from "../../shared/protocol/old-releases.ts";
 import type { EngineFacts, HostFacts } from "./facts.ts";
 import {
   type AskDaemon,
@@ -64,13 +65,14 @@ export const REQUIRED_TOOLS = ["nft", "ip", "iptables-nft", "nsenter", "setpriv"
 export async function probeHost({ engineSocket, askDaemon, etcd }: ProbeInit): Promise<HostFacts> {
   const isRoot = process.getuid?.() === 0;
   const canPing = isOnPath("ping");
-  const [kernel, engine, member, published, takenPorts] = await Promise.all([
+  const [kernel, engine, member, keeper, takenPorts] = await Promise.all([
     isRoot ? probeKernel() : undefined,
     readEngine(engineSocket),
     readMember(askDaemon),
-    readPublishedPorts(),
+    readKeeper(),
     readTakenPorts(),
   ]);
+  const published = keeper?.ports;
   const gossip = member?.state === "active" ? await readGossip(askDaemon) : undefined;
   const encryption =
     member?.state === "active"
@@ -109,6 +111,7 @@ export async function probeHost({ engineSocket, askDaemon, etcd }: ProbeInit): P
           hold.state === "busy" ? [{ ...hold, publishedPort: hold.port }] : [],
         ),
       ),
+    ...(keeper !== undefined && isOldRelease(keeper.version) ? { hasOldKeeper: true } : {}),
     unservedPorts: unserved(published ?? []),
     gossip,
     encryption,
@@ -219,9 +222,9 @@ async function answerOf(socketPath: string, path: string): Promise<unknown> {
 }
 
 /** Undefined without a keeper. */
-async function readPublishedPorts(): Promise<readonly PortResult[] | undefined> {
+async function readKeeper(): Promise<KeeperStatus | undefined> {
   try {
-    return (await new HTTPKeeperClient({ socketPath: KEEPER_SOCKET }).status()).ports;
+    return await new HTTPKeeperClient({ socketPath: KEEPER_SOCKET }).status();
   } catch {
     return undefined;
   }

@@ -1,6 +1,5 @@
 /** Decides whether `weft setup` switches the cluster's encryption on or off. Pure. */
 import { needsEncryption } from "../../manager/store/queries/encryption.ts";
-import { compareVersions, releaseOf } from "./packages.ts";
 import type { Survey } from "./survey.ts";
 
 export const ENCRYPTION_CHOICES = ["on", "off"] as const;
@@ -10,8 +9,6 @@ export interface EncryptionCase {
   /** The user's option. */
   readonly asked: EncryptionChoice | undefined;
   readonly manager: Survey;
-  /** The version that the manager will have. */
-  readonly version: string;
   readonly isNewCluster: boolean;
   /** The addresses at which the nodes will reach each other. */
   readonly addresses: readonly string[];
@@ -25,7 +22,6 @@ export interface EncryptionPlan {
   readonly refusals?: readonly string[];
 }
 
-const FIRST_WITH_SETTING = "0.6.0";
 const UNENCRYPTED =
   "Requests to published ports and host names, and the packets of overlay networks, cross between the public addresses unencrypted";
 
@@ -34,14 +30,11 @@ const UNENCRYPTED =
  * join. An existing cluster changes only if the user asks for it.
  */
 export function planEncryption(init: EncryptionCase): EncryptionPlan {
-  const { asked, manager, version, isNewCluster, addresses, hosts } = init;
+  const { asked, manager, isNewCluster, addresses, hosts } = init;
   const isNewAndPublic = isNewCluster && needsEncryption(addresses);
-  const hasSetting = compareVersions(releaseOf(version), FIRST_WITH_SETTING) >= 0;
   const unable = hosts.filter(({ wireGuardPackage }) => wireGuardPackage !== "").map(lackOf);
-  if (asked === "on" && !hasSetting)
-    return { refusals: [`--encryption on needs a package of ${FIRST_WITH_SETTING} or later`] };
-  const mayBeOn = manager.isEncryptionOn || (hasSetting && isNewAndPublic);
-  if (asked === "off" || !hasSetting)
+  const mayBeOn = manager.isEncryptionOn || isNewAndPublic;
+  if (asked === "off")
     return {
       ...(mayBeOn ? { choice: "off" } : {}),
       remarks: isNewAndPublic ? [UNENCRYPTED] : [],

@@ -8,7 +8,7 @@ export interface Package {
   readonly format: string;
   /** As the format names it: amd64 and arm64, or x86_64 and aarch64. */
   readonly processor: string;
-  /** A release such as "0.5.0", or an earlier build such as "0.5.0~TIME.COMMIT". */
+  /** A release such as "1.2.0", or an earlier build such as "1.2.0~TIME.COMMIT". */
   readonly version: string;
 }
 

@@ -50,7 +50,11 @@ const REFUSED: Readonly<Record<string, readonly [roles: string, Changes, RegExp]
     { n2: "unnamed", n3: { hostname: "n2" } },
     /n3: a node has the host name/,
   ],
-  "a skipped release": ["Mw", { n2: { version: "0.3.0~1.a" } }, /n2: .* each release in turn/],
+  "a skipped release": [
+    "Mw",
+    { n2: { version: "0.3.0~1.a" } },
+    /n2: .* each release in turn.* reboot/,
+  ],
   "an older package": ["M", { n1: { version: "0.5.1" } }, /newer than the package/],
   "a processor without a package": [".", { n1: { processor: "arm64" } }, /no deb .* for arm64/],
   "a system without apt and dnf": [".", { n1: { format: "" } }, /by hand/],
@@ -159,28 +163,23 @@ test("a host gets the address that is clear, or the one that the user has chosen
 });
 
 const PUBLIC = { n1: on("203.0.113.1/32"), n2: on("203.0.113.2/32") };
-const WITH_SETTING = { packages: [debOf("0.6.0")] };
 const WITHOUT_WIREGUARD = { wireGuardPackage: "linux-image-amd64" };
 
 test("a new cluster with a public address is encrypted before any other host joins", () => {
-  assert.match(
-    planned("..", PUBLIC, WITH_SETTING),
-    /create the cluster.*\nn1 encrypt the traffic.*\nn2 join/,
-  );
-  assert.match(planned("..", { n2: PUBLIC.n2 }, WITH_SETTING), /n1 encrypt/);
-  assert.doesNotMatch(planned("..", {}, WITH_SETTING), /encrypt/);
+  assert.match(planned("..", PUBLIC), /create the cluster.*\nn1 encrypt the traffic.*\nn2 join/);
+  assert.match(planned("..", { n2: PUBLIC.n2 }), /n1 encrypt/);
+  assert.doesNotMatch(planned("..", {}), /encrypt/);
 });
 
 test("a single node's cluster counts as new only if it has no service, and grows", () => {
-  const plan = (hosts: string, n1 = {}) =>
-    planned(new FakeServers(hosts, "0.6.0"), { n1, n2: PUBLIC.n2 }, WITH_SETTING);
+  const plan = (hosts: string, n1 = {}) => planned(new FakeServers(hosts), { n1, n2: PUBLIC.n2 });
   assert.match(plan("M."), /n1 encrypt/);
   assert.doesNotMatch(plan("M.", { hasServices: true }) + plan("M"), /encrypt/);
 });
 
 test("an existing cluster keeps its encryption, unless the option chooses", () => {
-  const servers = new FakeServers("Mw.", "0.6.0");
-  const plan = (wishes = {}) => planned(servers, { n3: PUBLIC.n2 }, { ...WITH_SETTING, ...wishes });
+  const servers = new FakeServers("Mw.");
+  const plan = (wishes = {}) => planned(servers, { n3: PUBLIC.n2 }, wishes);
   assert.doesNotMatch(plan(), /encrypt/);
   assert.match(plan({ encryption: "on" }), /^n1 encrypt the traffic/m);
   servers.isEncryptionOn = true;
@@ -190,22 +189,22 @@ test("an existing cluster keeps its encryption, unless the option chooses", () =
 
 test("the plan says when public addresses get no encryption, and why", () => {
   const lacking = { ...PUBLIC, n2: { ...PUBLIC.n2, ...WITHOUT_WIREGUARD } };
-  const chosen = planned("..", PUBLIC, { ...WITH_SETTING, encryption: "off" });
-  for (const plan of [chosen, planned("..", lacking, WITH_SETTING), planned("..", PUBLIC)]) {
+  const chosen = planned("..", PUBLIC, { encryption: "off" });
+  for (const plan of [chosen, planned("..", lacking)]) {
     assert.match(plan, /published ports and host names.* unencrypted/);
     assert.doesNotMatch(plan, /n1 encrypt|refused/);
   }
   // The first host's `swarm init` may have turned it on.
-  for (const plan of [chosen, planned("..", lacking, WITH_SETTING)])
+  for (const plan of [chosen, planned("..", lacking)])
     assert.match(plan, /create the cluster.*\nn1 turn the encryption off.*\nn2 join/);
-  assert.match(planned("..", lacking, WITH_SETTING), /n2: .*WireGuard.* linux-image-amd64/);
+  assert.match(planned("..", lacking), /n2: .*WireGuard.* linux-image-amd64/);
 });
 
 test("a host without WireGuard is refused where the encryption is wanted", () => {
   const refused = /^refused root@n2: its kernel lacks WireGuard/;
-  const asked = { ...WITH_SETTING, encryption: "on" } as const;
+  const asked = { encryption: "on" } as const;
   assert.match(planned("..", { n2: WITHOUT_WIREGUARD }, asked), refused);
-  const servers = new FakeServers("M.", "0.6.0");
+  const servers = new FakeServers("M.");
   servers.isEncryptionOn = true;
-  assert.match(planned(servers, { n2: WITHOUT_WIREGUARD }, WITH_SETTING), refused);
+  assert.match(planned(servers, { n2: WITHOUT_WIREGUARD }), refused);
 });

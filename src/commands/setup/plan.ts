@@ -64,7 +64,6 @@ export function planSetup(
   const encryption = planEncryption({
     asked: wishes.encryption,
     manager,
-    version: manager.target.version,
     isNewCluster: founding.length > 0 || (joins.length > 0 && isUnused(manager)),
     addresses: addressesOf({ manager, steps: [...founding, ...joins] }),
     hosts,
@@ -256,7 +255,7 @@ function releaseRefusals({ nodes, target }: Target): readonly string[] {
 }
 
 function skippedRelease(version: string, target: Package): string {
-  return `it has Weft ${releaseOf(version)}, which does not work with ${releaseOf(target.version)}. Upgrade all nodes to each release in turn`;
+  return `it has Weft ${releaseOf(version)}, which does not work with ${releaseOf(target.version)}. Upgrade all nodes to each release in turn. Or install ${releaseOf(target.version)} on all of them by hand, and reboot each`;
 }
 
 function addressRefusals(

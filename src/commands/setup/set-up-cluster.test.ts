@@ -144,17 +144,16 @@ test("a run right after the user has opened a port gives the nodes time to notic
 });
 
 test("a new cluster with public addresses ends encrypted, wherever its first run is interrupted", async () => {
-  const packages = [debOf("0.6.0")];
   for (let moments = 0, isInterrupted = true; isInterrupted; moments++) {
     const servers = new FakeServers("..");
     for (const [at, server] of servers.all.entries()) server.address = `203.0.113.${at + 1}`;
     servers.momentsLeft = moments;
-    isInterrupted = await servers.setUp({ packages }).then(
+    isInterrupted = await servers.setUp().then(
       () => false,
       () => true,
     );
     servers.momentsLeft = Number.POSITIVE_INFINITY;
-    await servers.setUp({ packages });
+    await servers.setUp();
     assert.deepEqual([servers.roles, servers.isEncryptionOn], ["Mw", true], `after ${moments}`);
   }
 });

@@ -12,7 +12,6 @@ import { canEncrypt } from "../../node/agent/node-encryption.ts";
 import { ownInterfaces } from "../../node/keeper/own-interfaces.ts";
 import { joinCluster, keepJoinKey } from "../../shared/certificates/join.ts";
 import type { InitRequest, JoinRequest, ReconnectRequest } from "../api/request/backend.ts";
-import { DEFAULT_MANAGER_PORT, parseHostPort } from "../host/addresses.ts";
 import { advertisedHostOf } from "../host/advertised-address.ts";
 import { callAnyManager } from "../manager/manager-calls.ts";
 import { NodeEventHandler } from "./node-events.ts";
@@ -187,7 +186,6 @@ export class NodeLife implements Startable {
       availability: request.availability,
       advertiseAddr: advertisedHostOf(state.advertiseAddr),
       hostRoutes: readHostRoutes(),
-      managerPort: parseHostPort(state.listenAddr, DEFAULT_MANAGER_PORT).port,
     });
     const { nodeID, role } = certificates.identity;
     const member: SavedState = { nodeID, role, ...state };

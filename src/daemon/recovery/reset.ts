@@ -22,6 +22,7 @@ import { KEEPER_SOCKET, PLUGIN_SOCKET } from "../../node/keeper/protocol.ts";
 import { answers } from "../../node/keeper/unix-listener.ts";
 import { removeProxy } from "../../node/proxy/process-files.ts";
 import { SECRETS_DIRECTORY } from "../../shared/cluster/tasks/secrets-directory.ts";
+import { refuseOldHost } from "../../shared/protocol/old-releases.ts";
 import { DockerSocket } from "../host/docker-socket.ts";
 import { REPLACED_STORE } from "./repair-replica.ts";
 
@@ -46,6 +47,9 @@ export interface ResetOptions {
 /** Resolves with what could not be removed, in plain words; empty when nothing of Weft is left. */
 export async function resetHost(options: ResetOptions): Promise<readonly string[]> {
   const { log, say } = options;
+  // This version would not find all that an old release has left. A keeper that hangs does not prevent the reset.
+  const keeper = await new HTTPKeeperClient().status().catch(() => undefined);
+  if (keeper !== undefined) refuseOldHost(keeper.version);
   const lock = await lockNetworkNamespace(
     DAEMON_LOCK,
     "a weft daemon runs on this host: stop it first",

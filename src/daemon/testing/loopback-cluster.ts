@@ -200,7 +200,6 @@ export class LoopbackCluster {
     token = this.cluster.joinTokens[role],
   ): Promise<NodeCertificates> {
     return await joinCluster({
-      managerPort: 2377,
       remoteAddrs: [this.addr],
       token,
       availability: "active",

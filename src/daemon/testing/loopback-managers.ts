@@ -69,7 +69,6 @@ export class LoopbackManagers implements AsyncDisposable {
       advertiseAddr: "127.0.0.1",
       dataDir,
       clock: systemClock,
-      managerPort: Number(addr.split(":")[1]),
     });
     const { nodeID } = certificates.identity;
     const answer = await callAnyManager([leader.addr], certificates, "admit", { nodeID, addr });

@@ -19,7 +19,6 @@ import {
   type NodeAvailability,
   type NodeRole,
 } from "../../shared/cluster/objects.ts";
-import { refuseOldRelease } from "../../shared/protocol/old-releases.ts";
 import {
   type AnnouncedAddresses,
   dataPathAddrOf,
@@ -53,7 +52,6 @@ export interface CertificateAsked extends AnnouncedAddresses {
   readonly token: string;
   readonly availability: string;
   readonly hostRoutes: readonly string[];
-  readonly managerPort: number;
   /** Both are present in the renewal of an expired certificate. */
   readonly expiredCertificate?: string;
   readonly renewalToken?: string;
@@ -99,8 +97,6 @@ export class NodeCA {
   async #join(asked: CertificateAsked, caller: Caller): Promise<CertificateIssued> {
     const cluster = theCluster(this.#store.view());
     const role = roleOfToken(cluster, asked.token);
-    // Only 0.1.0 names no port. A request for a certificate has no version.
-    if (asked.managerPort === 0) refuseOldRelease("node", "");
     if (role === "manager") await this.#prepare?.();
     const availability = decodeAvailability(asked.availability);
     refuseOverlap(asked.hostRoutes, this.#store.view());

@@ -125,17 +125,11 @@ test("a caller without certificate gets no session", async () => {
 test("a node before 0.8.0 gets no session, and stays a member", async () => {
   await using cluster = await LoopbackCluster.start();
   const credentials = memberCredentials((await cluster.join("n1")).material);
-  assert.match(
-    await tryStream(cluster.addr, credentials, "", ""),
-    /runs Weft 0\.1\.0.*upgrade the node/,
-  );
-  assert.match(
-    await tryStream(cluster.addr, credentials, "", "0.1.0"),
-    /runs Weft 0\.2\.0.*upgrade the node.*through 0\.8\.0/,
-  );
-  assert.match(await tryStream(cluster.addr, credentials, "", "0.3.0"), /runs Weft 0\.3\.0/);
-  assert.match(await tryStream(cluster.addr, credentials, "", "0.4.0"), /runs Weft 0\.4\.0/);
-  assert.match(await tryStream(cluster.addr, credentials, "", "0.7.0"), /runs Weft 0\.7\.0/);
+  const answerTo = (version: string) => tryStream(cluster.addr, credentials, "", version);
+  for (const old of ["", "0.1.0", "0.7.0", "0.7.3"])
+    assert.match(await answerTo(old), /before 0\.8\.0.*upgrade the node.*through 0\.8\.0/, old);
+  for (const version of ["0.8.0", "0.10.0", "1.0.0"])
+    assert.equal(await answerTo(version), "welcome");
   assert.equal(await tryStream(cluster.addr, credentials), "welcome");
 });
 

@@ -420,7 +420,7 @@ export class NodeFrames {
   }
 }
 
-/** `reported` is the version in the node's hello. Throws for a release before 0.8.0. */
+/** `reported` is the version in the node's hello. Throws for an old release. */
 function versionOfNode(reported: string): string {
   refuseOldRelease("node", reported);
   return plainText(reported.slice(0, VERSION_LENGTH_MAX));

@@ -10,6 +10,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { makePrivateDirectory } from "../../base/disk/files.ts";
 import { ConflictError, messageOf, SystemError, UnavailableError } from "../../base/errors.ts";
 import type { Logger, LogLevel } from "../../base/logger.ts";
+import { refuseOldHost } from "../../shared/protocol/old-releases.ts";
 import { HTTPKeeperClient } from "./client.ts";
 import { KEEPER_SOCKET, type KeeperClient, type KeeperStatus } from "./protocol.ts";
 
@@ -38,6 +39,7 @@ export async function ensureKeeper(options: EnsureKeeperOptions): Promise<Keeper
   const running = await statusOf(client);
   const status = running ?? (await start(options, client));
   assertOurs(status, dataDir);
+  refuseOldHost(status.version);
   if (running === undefined) log.info("the keeper is up", { pid: status.pid });
   if (status.version === version) return client;
   log.info("the keeper has another version and hands over", { of: status.version });

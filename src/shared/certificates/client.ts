@@ -62,7 +62,6 @@ export async function requestMembership(
     readonly advertiseAddr: string;
     readonly dataPathAddr: string;
     readonly hostRoutes: readonly string[];
-    readonly managerPort: number;
   },
 ): Promise<string> {
   const credentials = ChannelCredentials.createSsl(Buffer.from(init.rootCertificate));
@@ -73,7 +72,7 @@ export async function requestMembership(
     advertiseAddr: init.advertiseAddr,
     dataPathAddr: init.dataPathAddr,
     hostRoutes: [...init.hostRoutes],
-    managerPort: init.managerPort,
+    managerPort: 2377,
   });
   const response = await call(init, credentials, (client) =>
     client.unary(NodeCA.method.issueNodeCertificate, request, init),

@@ -44,7 +44,6 @@ test("refusals have Docker's texts, and nothing is left of them", async () => {
   const dataDir = join(cluster.directory, "n1");
   for (const [token, addr, message] of cases) {
     const joining = joinCluster({
-      managerPort: 2377,
       remoteAddrs: [addr],
       token,
       availability: "active",
@@ -62,7 +61,6 @@ test("a joining node has the role and address that it asked for", async () => {
   await using cluster = await LoopbackCluster.start();
   const dataDir = join(cluster.directory, "n1");
   const certificates = await joinCluster({
-    managerPort: 2377,
     // The first address has no manager, so the node tries the next one.
     remoteAddrs: ["127.0.0.1:1", cluster.addr],
     token: cluster.cluster.joinTokens.worker,
@@ -91,7 +89,6 @@ test("a host whose own network overlaps with the cluster's is refused, and both 
   const before = cluster.store.view().list("node").length;
   const joinWith = (hostRoutes: readonly string[]) =>
     joinCluster({
-      managerPort: 2377,
       remoteAddrs: [cluster.addr],
       token: cluster.cluster.joinTokens.worker,
       availability: "active",
@@ -127,7 +124,6 @@ test("a host with an address of the other IP family is refused, with the right f
   });
   const joinAs = (advertiseAddr: string, dataPathAddr = "") =>
     joinCluster({
-      managerPort: 2377,
       remoteAddrs: [cluster.addr],
       token: cluster.cluster.joinTokens.worker,
       availability: "active",
@@ -154,7 +150,6 @@ test("a repeated join with the same key is the same member", async () => {
   const dataDir = join(cluster.directory, "n1");
   const joining = (availability: "active" | "drain") =>
     joinCluster({
-      managerPort: 2377,
       remoteAddrs: [cluster.addr],
       token: cluster.cluster.joinTokens.worker,
       availability,
@@ -210,7 +205,6 @@ test("a node joins once when its manager restarts before it has answered", async
     );
   });
   const { identity } = await joinCluster({
-    managerPort: 2377,
     remoteAddrs: [`127.0.0.1:${managerPort}`],
     token: cluster.cluster.joinTokens.worker,
     availability: "active",
@@ -233,22 +227,6 @@ test("a rotated token is refused, and the new one is accepted", async () => {
   await cluster.join("n1");
 });
 
-test("a node of 0.1.0, which names no port for managers, does not join", async () => {
-  await using cluster = await LoopbackCluster.start();
-  const before = cluster.store.view().list("node");
-  const joining = joinCluster({
-    managerPort: 0,
-    remoteAddrs: [cluster.addr],
-    token: cluster.cluster.joinTokens.worker,
-    availability: "active",
-    advertiseAddr: "",
-    dataDir: join(cluster.directory, "n1"),
-    clock: pacedClock,
-  });
-  await assert.rejects(joining, { message: /runs Weft 0\.1\.0.*upgrade the node/ });
-  assert.deepEqual(cluster.store.view().list("node"), before);
-});
-
 test("a join to a host that is no manager fails after Docker's twenty seconds", async (context) => {
   const other = createServer((socket) => socket.destroy());
   await new Promise<void>((resolve) => other.listen(0, "127.0.0.1", resolve));
@@ -267,7 +245,6 @@ test("a join to a host that is no manager fails after Docker's twenty seconds", 
   };
   const controller = new AbortController();
   const joining = joinCluster({
-    managerPort: 2377,
     remoteAddrs: [`127.0.0.1:${port}`],
     token: cluster.cluster.joinTokens.worker,
     availability: "active",

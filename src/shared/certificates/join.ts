@@ -35,8 +35,6 @@ export interface JoinInit {
   readonly dataPathAddr?: string;
   /** CIDRs of this host's routes. */
   readonly hostRoutes?: readonly string[];
-  /** The port for connections from other managers. */
-  readonly managerPort: number;
   readonly dataDir: string;
   readonly clock: Clock;
   readonly signal?: AbortSignal;
@@ -139,7 +137,6 @@ async function joinAt(
     advertiseAddr,
     dataPathAddr,
     hostRoutes,
-    managerPort: init.managerPort,
   });
   return await NodeCertificates.create(certificatesDirectory(init.dataDir), {
     key,

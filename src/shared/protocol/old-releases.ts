@@ -1,24 +1,36 @@
-/** Only neighbouring releases work together. Managers and nodes refuse a session with an older one. */
-import { NotImplementedError } from "../../base/errors.ts";
+/** Only neighbouring releases work together. An older one gets no session, and nothing takes over its running host. */
+import { ConflictError, NotImplementedError } from "../../base/errors.ts";
 
-/** The releases by the version that they report. 0.1.0 reports none, and 0.2.0 calls itself 0.1.0. */
-const OLD_RELEASES = new Map([
-  ["", "0.1.0"],
-  ["0.1.0", "0.2.0"],
-  ["0.3.0", "0.3.0"],
-  ["0.4.0", "0.4.0"],
-  ["0.5.0", "0.5.0"],
-  ["0.6.0", "0.6.0"],
-  ["0.7.0", "0.7.0"],
-]);
+const PREVIOUS = "0.8.0";
 
-/** Throws if the other side, which has reported this version, is older than 0.8.0. */
+/** `version` is that of a node, a manager or a keeper. An empty one counts as old. */
+export function isOldRelease(version: string): boolean {
+  const rank = (text: string) => {
+    const [major = 0, minor = 0] = text.split(".").map(Number);
+    return major * 1_000 + minor;
+  };
+  return rank(version) < rank(PREVIOUS);
+}
+
+/** Throws if the other side of a session has reported an old version. */
 export function refuseOldRelease(other: "node" | "manager", reported: string): void {
-  const release = OLD_RELEASES.get(reported);
-  if (release === undefined) return;
+  if (!isOldRelease(reported)) return;
   const self = other === "node" ? "manager" : "node";
   throw new NotImplementedError(
-    `the ${other} runs Weft ${release}, which does not work with this ${self}: upgrade the ${other}. ` +
-      "A rolling upgrade goes through each release, so through 0.8.0",
+    `the ${other} runs a release before ${PREVIOUS}, which does not work with this ${self}: upgrade the ${other}. ` +
+      `A rolling upgrade goes through each release, so through ${PREVIOUS}`,
   );
+}
+
+export const OLD_HOST = {
+  problem: `this host still has the keeper and the kernel's rules of a release before ${PREVIOUS}`,
+  fix: `reboot it to complete the upgrade. To keep its tasks running instead, install Weft ${PREVIOUS} first`,
+} as const;
+
+/**
+ * Throws for the version of an old keeper. The keeper outlives its daemon, as the kernel's rules and the proxy do. So it
+ * tells which release has made those.
+ */
+export function refuseOldHost(keeperVersion: string): void {
+  if (isOldRelease(keeperVersion)) throw new ConflictError(`${OLD_HOST.problem}: ${OLD_HOST.fix}`);
 }

@@ -94,7 +94,7 @@ export type IssueNodeCertificateRequest = Message<"weft.v1.IssueNodeCertificateR
   dataPathAddr: string;
 
   /**
-   * The port that it listens on as a manager. 0 from Weft 0.1.0, which is refused.
+   * Without a meaning, but a manager of 0.8.0 refuses a join with 0.
    *
    * @generated from field: uint32 manager_port = 20;
    */
@@ -102,7 +102,7 @@ export type IssueNodeCertificateRequest = Message<"weft.v1.IssueNodeCertificateR
 
   /**
    * A renewal without a valid certificate: the old one, whose key has signed `csr`, and the join token of the node's role.
-   * `token` stays empty, because a manager of 0.2.0 would add a new node.
+   * `token` stays empty, because it asks for a new node.
    *
    * @generated from field: string expired_certificate = 21;
    */
@@ -318,7 +318,7 @@ export type Hello = Message<"weft.v1.Hello"> & {
   dataPathAddr: string;
 
   /**
-   * Weft's version on the node; releases before 0.8.0 are refused.
+   * Weft's version on the node; old releases are refused.
    *
    * @generated from field: string version = 4;
    */
@@ -1612,7 +1612,7 @@ export type Welcome = Message<"weft.v1.Welcome"> & {
   heartbeat?: HeartbeatAnswer | undefined;
 
   /**
-   * Weft's version on the manager; releases before 0.8.0 are refused.
+   * Weft's version on the manager; old releases are refused.
    *
    * @generated from field: string version = 5;
    */

@@ -99,7 +99,6 @@ async function twoManagers(
     token: theCluster(store.view()).joinTokens.manager,
     availability: "active",
     advertiseAddr: "",
-    managerPort: 1,
     dataDir: b.dataDir,
     clock: systemClock,
   });
