@@ -53,12 +53,11 @@ describe("an encrypted cluster on this kernel", { skip: (await labUnavailable())
     await pingsPassUnread();
   });
 
-  test("a locked manager keeps its encrypted tunnel, also with the files of 0.6.0", async () => {
+  test("a locked manager keeps its encrypted tunnel", async () => {
     const { manager } = swarm;
     await swarm.docker("swarm", "update", "--autolock=true");
     const key = await swarm.docker("swarm", "unlock-key", "-q");
     await manager.stopDaemon();
-    await manager.execOk(["sed", "-i", 's/"encrypted":/"unknown":/', "/run/weft/mesh.json"]);
     const earlier = manager.daemonLog().length;
     await manager.startDaemon();
     await until(() => manager.daemonLog().includes("member joined", earlier), {

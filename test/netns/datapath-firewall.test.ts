@@ -137,13 +137,13 @@ describe("the user's firewall", { skip: whyNot() }, () => {
         });
       }
 
-      it("holds after an upgrade from 0.2.0", async () => {
+      it("holds when a firewall restores the saved rules of 0.2.0", async () => {
         await load(...ENGINE, `-A DOCKER-USER ${ban}`, "-A DOCKER-USER -j RETURN");
         originals.set(program, await listed());
         await change(...OF_0_2_0);
         assert.deepEqual(await served(banned, 20_000), [true, true, true]);
         await assertRepaired();
-        // A return to 0.2.0 leaves the rules of both versions.
+        // The reset finds the saved rules beside the present ones.
         await change(...OF_0_2_0);
         assert.deepEqual(await served(client, 20_000), [true, true, true]);
         saved.set(program, await host.run(`${program}-save`, "-t", "filter"));

@@ -381,9 +381,8 @@ describe("a running mesh", { skip: whyNot() }, () => {
     ["its link", "ip link del weft0", /link weft0 was missing/],
     ["a route", `ip route del ${B2}`, /route 10.255.0.11 via 10.255.0.3 dev weft0 was missing/],
     ["its rule", "ip rule del priority 999", /routing rule for table 9338000/],
-    ["its order: the table of version 0.2.0", "nft add table netdev weft", /netdev weft/],
     [
-      "its order: the routing rule of version 0.2.0",
+      "its order: a surplus routing rule",
       "ip rule add priority 1000 from 10.255.0.0/16 fwmark 0x40000000/0x40000000 lookup 9338 protocol 147",
       /routing rule for table 9338 was unexpected/,
     ],

@@ -55,7 +55,7 @@ describe("a floating address on a link", { skip: whyNot(), concurrency: true }, 
     });
   }
 
-  it("that version 0.3.0 has added gets the same source", async (t) => {
+  it("that the link has with another prefix gets the same source", async (t) => {
     const lifetime = "valid_lft 300 preferred_lft 0";
     const earlier = [`${FLOATING}/32 ${lifetime}`, `fd99::50/128 nodad ${lifetime}`];
     const host = await hostWith(t, `${OWN}/24`, "fd99::100/64 nodad", ...earlier);

@@ -9,5 +9,5 @@ test("the doctor takes the warning about public addresses, and no steps without 
     fix: "do this",
   });
   assert.equal(await read({ Setting: { Steps: "do this" } }), undefined);
-  assert.equal(await read({ Generation: 0 }), undefined, "a daemon of 0.5.0");
+  assert.equal(await read({ Generation: 0 }), undefined, "an answer without the setting");
 });

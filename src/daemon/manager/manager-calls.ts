@@ -55,8 +55,7 @@ export interface ManagerCalls {
   /** Asks for the `Lineage` of the manager's store. Managers that were removed get an answer too. */
   readonly generation: {
     readonly request: Readonly<Record<string, never>>;
-    /** A manager that has been off since 0.5.0 sends no `growths`. */
-    readonly answer: { readonly generation: number; readonly growths?: number };
+    readonly answer: { readonly generation: number; readonly growths: number };
   };
   /** Asks whether the manager follows the cluster's changes. */
   readonly follows: {

@@ -125,7 +125,7 @@ export class PastCheck {
     const answer = await callManager(other, certificates, "generation", {}).catch(() => undefined);
     const store = this.#doubtedStore();
     if (answer === undefined || store === undefined) return;
-    if (compareLineages({ growths: 0, ...answer }, lineageOf(store)) <= 0) return;
+    if (compareLineages(answer, lineageOf(store)) <= 0) return;
     this.#later = other;
     this.#logWarning();
     try {

@@ -106,13 +106,9 @@ test("connections that are closed and only remembered are none, and answers to o
   assert.deepEqual(listPartOf(Buffer.concat(others), SEQUENCE, openFlowOf("tcp")).flows, []);
 });
 
-test("a half-open connection is open when its client has answered", () => {
-  const openOf = (status: number) => {
-    const answer = flow(ASKED, ANSWERED, SYN_RECV, SEQUENCE, status);
-    return listPartOf(answer, SEQUENCE, openFlowOf("tcp")).flows.length;
-  };
-  assert.equal(openOf(IPS_DST_NAT), 0);
-  assert.equal(openOf(IPS_DST_NAT | IPS_ASSURED), 1);
+test("a half-open connection is not open", () => {
+  const answer = flow(ASKED, ANSWERED, SYN_RECV, SEQUENCE, IPS_DST_NAT);
+  assert.deepEqual(listPartOf(answer, SEQUENCE, openFlowOf("tcp")).flows, []);
 });
 
 test("a listed flow has its answer's tuple as the kernel gave it, to be deleted by", () => {

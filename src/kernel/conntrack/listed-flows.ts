@@ -30,7 +30,6 @@ import {
   CTA_TUPLE_REPLY,
   IP_DESTINATION,
   IP_SOURCE,
-  IPS_ASSURED,
   IPS_DST_NAT,
   PROTOCOL_NUMBERS,
 } from "./ctnetlink.ts";
@@ -163,10 +162,7 @@ export function anyOpenFlowOf(protocol: TransportProtocol): DecodeFlow<Flow> {
         status,
         leftS: uintOf(bytes, find(bytes, flow, CTA_TIMEOUT)),
       };
-      // Version 0.2.0 leaves open connections in SYN_RECV.
-      const isAssured = (found.status & IPS_ASSURED) !== 0;
-      const isOpen = OPEN_STATES.has(found.state) || (found.state === SYN_RECV && isAssured);
-      if (!isOpen || closedMsAgo(found) !== undefined) return [];
+      if (!OPEN_STATES.has(found.state) || closedMsAgo(found) !== undefined) return [];
     }
     const sctp = find(bytes, info, CTA_PROTOINFO_SCTP);
     const tag = uintOf(bytes, find(bytes, sctp, CTA_PROTOINFO_SCTP_VTAG_REPLY));
@@ -202,9 +198,7 @@ function isClosedByTarget(bytes: Buffer, tcp: Span | undefined): boolean {
 /** IP_CT_TCP_FLAG_… of linux/netfilter/nf_conntrack_tcp.h. */
 const CLOSE_INIT = 0x04;
 const DATA_UNACKNOWLEDGED = 0x10;
-/** A value of the kernel's enum tcp_conntrack. */
-const SYN_RECV = 2;
-/** ESTABLISHED, FIN_WAIT, CLOSE_WAIT and LAST_ACK. */
+/** ESTABLISHED, FIN_WAIT, CLOSE_WAIT and LAST_ACK of the kernel's enum tcp_conntrack. */
 const OPEN_STATES = new Set([3, 4, 5, 6]);
 /** A value of the kernel's enum sctp_conntrack. */
 const SCTP_CONNTRACK_ESTABLISHED = 4;

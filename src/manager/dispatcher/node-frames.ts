@@ -232,7 +232,6 @@ export class NodeFrames {
     if (known === undefined) return;
     const version = versionOfNode(hello.version);
     session.version = version;
-    session.servesTasks = hello.servesTasks;
     const description = { ...decodeDescription(hello.description), version };
     const addresses = nodeAddressesOf(hello, accepted.remoteAddress);
     const report = { addresses, description, writers: hello.volumeWriters.map(decodeVolumeWriter) };

@@ -68,8 +68,6 @@ export class NodeSession {
   readonly remoteAddress: string;
   /** The node's version of Weft, from its hello. */
   version = "";
-  /** The node answers `askRelay` and `askUsage`. */
-  servesTasks = false;
   /** The endpoint revision that the node's kernel has confirmed in this session. */
   applied = 0;
   /** The ACME thumbprint that the node's proxy has. */

@@ -37,9 +37,8 @@ export class UsageSurvey {
     const question = ++this.#question;
     const answers = new Map<string, NodeUsage>();
     const asked = sessions.map(async (session) => {
-      const { nodeID, servesTasks } = session;
-      answers.set(nodeID, servesTasks ? "silent" : "unsupported");
-      if (!servesTasks) return;
+      const { nodeID } = session;
+      answers.set(nodeID, "silent");
       const { promise, resolve } = Promise.withResolvers<Usage>();
       this.#waiting.set(nodeID, resolve);
       session.askUsage(question);

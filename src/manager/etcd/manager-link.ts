@@ -73,7 +73,7 @@ export function connectToManager(
     socket.once("secureConnect", () => {
       clearTimeout(timer);
       const found = identityOfSubject(socket.getPeerCertificate().subject);
-      if (socket.alpnProtocol !== protocol) fail("runs an earlier version of Weft");
+      if (socket.alpnProtocol !== protocol) fail("does not offer this protocol");
       else if (nodeID !== undefined && found?.nodeID !== nodeID) fail("is another node's");
       else resolve(socket);
     });

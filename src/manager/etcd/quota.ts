@@ -23,7 +23,7 @@ const FREE_SHARE_MIN = 0.1;
 
 const ALARM: ManagerWarning = {
   problem: "a manager's etcd has reached its quota, and refuses all changes",
-  fix: "wait a minute while the managers free space. If this continues, upgrade Weft on all managers",
+  fix: "wait a minute while the managers free space",
 };
 
 /** The error for users if etcd has refused a write because of the alarm. Other errors stay as they are. */

@@ -335,7 +335,7 @@ test("a task of an encrypted network goes only to nodes that can encrypt", async
   const [refused] = planned(await snapshot([], { encrypted: "" }));
   assert.equal(
     refused?.status.err,
-    "no suitable node (no encryption on 2 nodes: one has no WireGuard in its kernel, two has an earlier version of Weft)",
+    "no suitable node (no encryption on 2 nodes: one has no WireGuard in its kernel, two has not reported whether it can encrypt)",
   );
   const [placed] = planned(await snapshot([{ id: "n3", description: able }], { encrypted: "" }));
   assert.equal(placed?.nodeID, "n3");

@@ -62,7 +62,6 @@ import { NodeQueries } from "./node-queries.ts";
 import { NodeVolumes } from "./node-volumes.ts";
 import { SecretMask } from "./secret-mask.ts";
 import { SessionReports } from "./session-reports.ts";
-import { withEncryptedIngress } from "./stored-mesh.ts";
 import type { TaskProbes } from "./tasks/findings/task-probes.ts";
 import { LinkWatch } from "./tasks/link-watch.ts";
 import { type TaskProcessReader, taskProcesses } from "./tasks/processes.ts";
@@ -142,7 +141,6 @@ export class Agent implements Startable, SessionHandler {
   readonly #gossip: AgentGossip;
   readonly #link: KeeperLink;
   readonly #files: TaskFiles;
-  readonly #datapath: MeshDatapath;
   readonly #applier: MeshApplier;
   readonly #proxy: ProxyLink;
   readonly #silent: SilentTasks;
@@ -198,7 +196,6 @@ export class Agent implements Startable, SessionHandler {
     );
     this.reports = new SessionReports(facts);
     this.#announcement = new OwnAnnouncement(shared);
-    this.#datapath = datapath;
     this.#applier = new MeshApplier({
       ...sharedWith("MeshApplier"),
       link,
@@ -279,7 +276,6 @@ export class Agent implements Startable, SessionHandler {
       ) ?? [],
     );
     if (saved !== undefined) {
-      const isEncrypted = await this.#datapath.hasEncryptedTunnel();
       const { statuses, drainingSince = {}, mesh, runtime } = saved;
       this.#facts.set("last", { statuses, drainingSince });
       this.#describer.remember(runtime);
@@ -287,7 +283,7 @@ export class Agent implements Startable, SessionHandler {
       this.#facts.set("assigned", { tasks, isCurrent: false });
       this.#gossip.endpoints.restoreHidden(saved.hidden ?? []);
       this.#gossip.endpoints.restoreReady(new Map(saved.ready));
-      if (mesh !== undefined) this.#setMesh(isEncrypted ? withEncryptedIngress(mesh) : mesh);
+      if (mesh !== undefined) this.#setMesh(mesh);
     }
     this.#link.start();
     this.#describer.start();

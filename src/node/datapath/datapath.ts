@@ -198,11 +198,6 @@ export class Datapath {
     this.#onLinks();
   }
 
-  async hasEncryptedTunnel(): Promise<boolean> {
-    const { state } = decodeNetwork(await hostNetwork.list());
-    return state.links.get(LINK)?.encrypted === true;
-  }
-
   /** Calls back when the result of `lostAddresses` may have changed. */
   watchLinks(onChange: () => void): void {
     this.#onLinks = onChange;

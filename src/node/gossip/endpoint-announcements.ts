@@ -17,7 +17,7 @@ import { DecodeError, type Packed, PackedReader, packFields } from "./msgpack.ts
 export const ANNOUNCED_STATES = ["gone", "draining", "ready"] as const;
 export type AnnouncedState = (typeof ANNOUNCED_STATES)[number];
 
-/** The protocols in an endpoint's list of ports. Nodes of 0.7.0 refuse any other there. SCTP ports have a field of their own. */
+/** The protocols in an endpoint's list of ports. Receivers refuse any other there. SCTP ports have a field of their own. */
 const PACKED_PROTOCOLS = ["tcp", "udp"] as const;
 
 /** One endpoint as its own node sees it. */
@@ -112,8 +112,8 @@ export function boundedEndpoints(
 }
 
 /**
- * Equal on nodes with equal tables, in whatever order the announcements arrived. It leaves SCTP ports and claims out, as 0.7.0
- * does: otherwise nodes of different versions would exchange their tables all the time.
+ * Equal on nodes with equal tables, in whatever order the announcements arrived. It leaves SCTP ports and claims out. A change
+ * of that would make nodes of different versions exchange their tables all the time.
  */
 export function hashOfAnnouncements(all: Iterable<EndpointAnnouncement>): Buffer {
   const sum = Buffer.alloc(TABLE_HASH_BYTES);

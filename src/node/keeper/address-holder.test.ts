@@ -48,16 +48,6 @@ test("the next keeper continues with an address, and a keeper that stops removes
   assert.deepEqual([has(), existsSync(path)], [false, false]);
 });
 
-test("a keeper continues with the addresses of version 0.3.0", async (t) => {
-  const { kernel, has, start, pass, path } = setUp(t);
-  writeFileSync(path, JSON.stringify({ addresses: [HELD] }));
-  kernel.expiresAt = Number.POSITIVE_INFINITY;
-  const holder = await start();
-  await pass(45);
-  assert.deepEqual([holder.held, has()], [[HELD], true]);
-  assert.deepEqual(Object.keys(JSON.parse(readFileSync(path, "utf8"))), ["held"]);
-});
-
 test("an address that has expired does not return, because another node may hold it", async (t) => {
   const { has, start, pass } = setUp(t);
   const first = await start();

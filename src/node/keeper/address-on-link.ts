@@ -65,7 +65,7 @@ async function addIPv4(held: AddressOnLink, lifetimeS: number): Promise<void> {
     }),
   };
   await changeNetwork([{ kind: "address.replace", ...wanted, lifetimeS }]);
-  // Version 0.3.0 adds it with the prefix length 32.
+  // The host's own address may have had another prefix length or peer.
   const outdated = copies.filter(
     (one) => one.address !== wanted.address || one.peer !== wanted.peer,
   );

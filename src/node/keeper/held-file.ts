@@ -32,7 +32,7 @@ export function decodeHeldAddresses(body: Json): readonly HeldAddress[] {
 export function readHeldFile(path: string): readonly HeldAddress[] {
   try {
     const file = parseObject(readIfPresent(path) ?? "", path);
-    return decodeHeldAddresses({ addresses: file["held"] ?? file["addresses"] });
+    return decodeHeldAddresses({ addresses: file["held"] });
   } catch {
     return [];
   }

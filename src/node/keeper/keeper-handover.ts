@@ -130,8 +130,7 @@ export class Predecessor {
         }
       });
     });
-    // Without the flag, a keeper of 0.3.0 would first reserve every port at all addresses.
-    this.#send({ kind: "ready", knowsAddresses: true });
+    this.#send({ kind: "ready" });
     await over;
   }
 

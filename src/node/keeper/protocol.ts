@@ -75,7 +75,7 @@ export interface KeeperEndpoint {
 /** A signal that the Engine has sent to a task's container. */
 export interface TaskSignal {
   readonly taskID: string;
-  /** A user's copy of the container has the same task's label. Absent in records of keepers up to 0.6.0. */
+  /** A user's copy of the container has the same task's label. A signal without this ID counts for each container of the task. */
   readonly containerID?: string;
   /** As "15". */
   readonly signal: string;

@@ -72,9 +72,6 @@ const BOTH = {
 };
 
 test("a process that cannot protect a route serves no route of its service", () => {
-  const earlier = emptyTables();
-  earlier.absent.add("options");
-  assert.equal(desiredTables(BOTH, earlier, 8).maps.routes.size, 0);
   assert.equal(desiredTables(BOTH, emptyTables(), 1).maps.routes.size, 0);
 });
 

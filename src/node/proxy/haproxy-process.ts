@@ -200,12 +200,11 @@ export class HAProxyProcess {
   async freeIndexes(count: () => Promise<void>): Promise<void> {
     const tables = this.#tables;
     if (tables === undefined) return;
-    // A process of 0.3.0 does not compress.
-    const kinds = BACKEND_KINDS.filter((kind) => kind !== "c" || !tables.absent.has("options"));
     const unused = new Set<number>();
     for (const index of this.#removed) {
       const rows: Row[] = [];
-      for (const kind of kinds) rows.push(...(await readStatistics(this.#api, kind + index)));
+      for (const kind of BACKEND_KINDS)
+        rows.push(...(await readStatistics(this.#api, kind + index)));
       if (rows.every((row) => row("scur") === "0")) unused.add(index);
     }
     if (unused.size > 0) await count();

@@ -12,6 +12,8 @@ export async function readTables(api: RuntimeAPI, directory: string): Promise<Ta
   for (const name of MAPS) {
     const answer = await api.ask(`show map ${mapFile(directory, name)}`);
     if (answer.startsWith("Unknown map identifier")) {
+      // Such a process would serve protected routes without a password. The pool ends it.
+      if (name === "options") throw new SystemError("HAProxy has no rules for routes' options");
       tables.absent.add(name);
       continue;
     }

@@ -4,8 +4,6 @@ import { isOfIPv6 } from "../../base/net/ip-address.ts";
 /** The main nftables table, without and with its family. */
 export const TABLE_NAME = "weft";
 export const TABLE = `inet ${TABLE_NAME}`;
-/** A table of version 0.2.0, which this version removes. */
-export const EARLIER_TABLE = "netdev weft";
 /** The VXLAN device of the ingress network. */
 export const LINK = "weft0";
 /** Prefix of the host's ends of the tasks' veth pairs. The keeper makes them. */

@@ -160,7 +160,7 @@ export interface MeasuredUsage {
 }
 
 /** The usage of a node and its running tasks, or the reason why a node with a session has sent none. */
-export type NodeUsage = MeasuredUsage | "silent" | "unsupported";
+export type NodeUsage = MeasuredUsage | "silent";
 
 /** A node's tasks, as managers may reach them. */
 export interface TaskAccess {

@@ -20,10 +20,6 @@ import { FloatingLab, PORT } from "../floating/floating-lab.ts";
 import type { MoveHooks, Moves } from "../floating/moves.ts";
 
 const OWN_PORT = 443;
-/** Version 0.3.0 leaves these. */
-const oldTables = (address: string) => `
-  table arp weft_keep_${inHex(address)} { chain questions { type filter hook input priority 0; }; }
-  table ip weft_pass_${inHex(address)} { chain pass_on { type filter hook prerouting priority -170; }; }`;
 const tableOfKilledDaemon = (address: string) =>
   `table ip weft_delay_${inHex(address)} { chain unknown_connection { }; }`;
 /** `conntrack` exits with status 1 if it finds no entry. */
@@ -417,29 +413,14 @@ for (const hook of ["newest", "none"] as const) {
       await failOver();
     });
 
-    it("leaves nothing behind after a reset, not even the copy on lo of version 0.3.0", async () => {
+    it("leaves nothing behind after a reset", async () => {
       await openToAllTasks();
       await move(1);
-      await hosts[1].run("nft", oldTables(addresses[0]));
       await hosts[2].run("nft", tableOfKilledDaemon(addresses[0]));
-      await hosts[1].run(
-        "ip",
-        "address",
-        "add",
-        `${addresses[0]}/32`,
-        "dev",
-        "lo",
-        "scope",
-        "host",
-      );
       for (const host of hosts) {
         assert.match(await host.run("nft", "list", "tables"), /weft_move_/);
         await host.handover({ step: "reset" });
-        assert.doesNotMatch(
-          await host.run("nft", "list", "tables"),
-          /weft_(move|delay|pass|keep)_/,
-        );
-        assert.doesNotMatch(await host.run("ip", "address", "show", "dev", "lo"), /99/);
+        assert.doesNotMatch(await host.run("nft", "list", "tables"), /weft_(move|delay)_/);
       }
     });
 

@@ -1,7 +1,7 @@
 /** `weft rebalance` */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { messageOf, NotFoundError, UnavailableError } from "../../../base/errors.ts";
+import { messageOf, UnavailableError } from "../../../base/errors.ts";
 import type { RebalanceAnswer } from "../../../daemon/api/weft/services/rebalance-answer.ts";
 import { askDaemon, askPatiently } from "../ask-daemon.ts";
 import type { Command } from "../command.ts";
@@ -75,7 +75,7 @@ export const rebalanceCommand: Command = {
       return isIncomplete && !options.stop ? EXIT.incomplete : EXIT.done;
     } catch (error) {
       if (error instanceof UsageError) throw error;
-      process.stderr.write(`weft rebalance: ${explained(error)}\n`);
+      process.stderr.write(`weft rebalance: ${messageOf(error)}\n`);
       return EXIT.unknown;
     }
   },
@@ -140,11 +140,4 @@ function onInterrupt(): void {
 
 async function ask(host: string | undefined, path: string, method: "GET" | "POST" = "GET") {
   return (await askDaemon(host, path, method, { timeoutMs: PLAN_MS_MAX })) as RebalanceAnswer;
-}
-
-function explained(error: unknown): string {
-  const isUnknownPath = error instanceof NotFoundError && error.message === "page not found";
-  return isUnknownPath
-    ? "this manager or the leading one has a version of Weft that cannot rebalance: upgrade it"
-    : messageOf(error);
 }

@@ -9,8 +9,5 @@ export function describeNodes(nodes: readonly OverviewNode[]): string[] {
     ...[ID, Hostname, Leader ? "leader" : Role],
     ...[State, Version],
   ]);
-  const hasUnknown = nodes.some(({ Version }) => Version === undefined);
-  const why =
-    "unknown: only a leader with Weft 0.3.0 or newer records the version when a node connects";
-  return [...align([head, ...rows]), ...(hasUnknown ? ["", why] : [])];
+  return align([head, ...rows]);
 }

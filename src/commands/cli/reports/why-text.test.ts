@@ -24,6 +24,7 @@ const WELL: WhyService = {
   Condition: "healthy",
   Summary: "1 of 1 task running",
   Restarts: 0,
+  Deploy: "done",
   Causes: [],
 };
 const BROKEN: WhyService = {

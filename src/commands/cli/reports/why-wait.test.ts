@@ -11,7 +11,7 @@ import { awaitVerdict } from "./why-wait.ts";
 function answer(...services: readonly Partial<WhyService>[]): WhyAnswer {
   const base = { Name: "web", Condition: "healthy", Summary: "", Restarts: 0, Causes: [] } as const;
   return {
-    Services: services.map((one, at) => ({ ...base, ID: `${at}`, ...one })),
+    Services: services.map((one, at) => ({ ...base, ID: `${at}`, Deploy: "done", ...one })),
     Nodes: [],
     Outdated: false,
   };
@@ -72,8 +72,7 @@ test("a user can wait for a rollback by hand", async () => {
   );
 });
 
-test("a missing daemon, a removed stack and a daemon of 0.4.0 give no verdict", async () => {
+test("a missing daemon and a removed stack give no verdict", async () => {
   assert.equal(await outcomeOf(AWAY, DONE), "no daemon");
   assert.equal(await outcomeOf(PENDING, new NotFoundError("gone"), DONE), "gone");
-  assert.match(await outcomeOf(answer({})), /needs a daemon of version 0.5.0/);
 });

@@ -1,5 +1,5 @@
 /** `weft why --wait`: asks until a deploy has a verdict. */
-import { messageOf, NotFoundError, UnavailableError } from "../../../base/errors.ts";
+import { messageOf, NotFoundError } from "../../../base/errors.ts";
 import { shortList } from "../../../base/text/short-list.ts";
 import type { WhyAnswer, WhyService } from "../../../daemon/api/weft/reports/why-answer.ts";
 import { askWithOutput } from "./late-output.ts";
@@ -40,10 +40,6 @@ export async function awaitVerdict({ ask, limitMs, clock, report, watch }: Wait)
   const endMs = clock.monotonic() + limitMs;
   const judge = new DeployJudge();
   let answer = await askWithOutput(ask, clock);
-  if (answer.Services.some(({ Deploy }) => Deploy === undefined))
-    throw new UnavailableError(
-      "--wait needs a daemon of version 0.5.0 or later: upgrade this manager",
-    );
   let verdict = judge.verdictOn(answer);
   report(verdict.text);
   watch?.(answer, verdict.text);

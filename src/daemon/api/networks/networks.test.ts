@@ -125,7 +125,7 @@ describe("networks of the cluster", () => {
     });
     assert.match(
       await refusal(ingress),
-      /needs encryption on every node: .*old has an earlier version of Weft/,
+      /needs encryption on every node: .*old has not reported whether it can encrypt/,
     );
     const encryption = { keys: [], sendsWith: 0 };
     await store.update((tx) => {

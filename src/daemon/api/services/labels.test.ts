@@ -50,7 +50,7 @@ const MISTAKES: readonly (readonly [service: Labels, containers: Labels, message
   ],
 ];
 
-it("quotes and empty values are stored in a form that 0.3.0 reads, and as typed if it reads that", async () => {
+it("quotes and empty values are stored as typed if the label's parser reads that", async () => {
   const kept = { "weft.balance.sticky": '"client"', "weft.after": "", team: '"a"' };
   const typed = { "weft.hold": '"true"', "weft.publish.allow": "'10.0.0.1'", "weft.schedule": "" };
   const ofContainers = { "weft.container.pid": '"host"', "weft.container.ipc": "" };

@@ -106,7 +106,7 @@ export function hasEncryption({ spec }: Network): boolean {
 
 /** Why the node cannot take part in encrypted networks, after its name. Undefined if it can, as far as managers know. */
 export function whyUnableToEncrypt({ description }: Node): string | undefined {
-  if (description?.encryption === undefined) return "has an earlier version of Weft";
+  if (description?.encryption === undefined) return "has not reported whether it can encrypt";
   return description.encryption.problem;
 }
 

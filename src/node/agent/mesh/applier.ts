@@ -69,8 +69,6 @@ export interface MeshDatapath {
   readonly linkEvents?: number;
   /** Calls back when the host differs from the result of the last `apply`. */
   watchHost?(onChange: () => void): void;
-  /** Whether the kernel has an encrypted tunnel for the ingress network, also from an earlier daemon. */
-  hasEncryptedTunnel(): Promise<boolean>;
   /** Without it this node cannot take part in encrypted networks. */
   readonly encryption?: TunnelEncryption;
 }

@@ -220,49 +220,13 @@ test("files outlive the daemon, and go with the task", async () => {
   assert.deepEqual(filesOf(), []);
 });
 
-/** The files that version 0.7.0 leaves for the ended task t1. */
-function leavePlaceholders(secrets: string): void {
-  mkdirSync(join(secrets, "t1"), { recursive: true });
-  for (const name of ["ended", "secret-0"]) writeFileSync(join(secrets, "t1", name), "");
-}
-
-test("a failed task has no files with which docker start could run it, also after an upgrade", async () => {
+test("a failed task has no files with which docker start could run it", async () => {
   node.secrets.set("s1", Buffer.from("hush"));
   await node.assign(reading([secret("s1", "key")]));
   node.engine.exit("t1", 1);
   await node.settle();
   assert.equal(node.reporter.statesOf("t1").at(-1), "failed");
   assert.deepEqual(filesOf(), []);
-  leavePlaceholders(join(directory, "secrets"));
-  await node.restart();
-  assert.deepEqual(filesOf(), []);
-});
-
-const taskFiles = () =>
-  new TaskFiles({
-    directory,
-    log: silentLogger,
-    ensureInMemory: async () => {},
-    engine: node.engine,
-  });
-
-test("the removal of placeholders ends before other work on the files begins", async () => {
-  const files = taskFiles();
-  leavePlaceholders(directory);
-  void files.removePlaceholders("t1");
-  await files.idle();
-  assert.equal(existsSync(join(directory, "t1")), false);
-});
-
-test("placeholders never pass for a task's secrets", async () => {
-  const files = taskFiles();
-  const task = reading([secret("s1", "key")]);
-  leavePlaceholders(directory);
-  assert.equal(await files.secretsOf(task), undefined);
-  files.setPayloads({ ...NO_PAYLOADS, secrets: new Map([["s1", Buffer.from("hush")]]) });
-  const platform = { os: "linux", architecture: "x86_64" };
-  await files.provide(task, { nodeID: "n1", hostname: "one", platform });
-  assert.deepEqual(await files.secretsOf(task), ["hush"]);
 });
 
 test("files of an earlier daemon are removed once managers have sent this node's tasks", async () => {

@@ -27,8 +27,6 @@ const DIRECTORY_MODE = 0o700;
 const PERMISSIONS = 0o777;
 /** Suffix of a directory that is being written. It is renamed when it is complete. */
 const UNFINISHED = ".next";
-/** Version 0.7.0 leaves empty files for an ended task, and marks their directory with this file. */
-const ENDED = "ended";
 
 export interface TaskFilesInit {
   readonly directory: string;
@@ -78,7 +76,6 @@ export class TaskFiles {
     const files = filesOf(task);
     if (files.length === 0) return [];
     const directory = join(this.#directory, task.id);
-    if (await exists(join(directory, ENDED))) await this.#remove(task.id);
     if (!(await exists(directory))) await this.#write(directory, files, { task, node });
     return files
       .filter((file) => !isPart(file))
@@ -119,7 +116,6 @@ export class TaskFiles {
         entry.kind === "file" ? Buffer.from(entry.data).toString("utf8") : [],
       );
     const readAll = async () => {
-      if (await exists(join(directory, ENDED))) return undefined;
       const plain = secrets.filter((file) => !isPart(file)).map(read);
       return (
         await Promise.all([...plain, ...Array.from(packsAmong(secrets).values(), readPrivate)])
@@ -131,13 +127,6 @@ export class TaskFiles {
   /** Removes the files of a task that has ended. Never rejects: a failed removal is logged, and repeated by the next sweep. */
   release(taskID: string): Promise<void> {
     return this.#run(() => this.#remove(taskID));
-  }
-
-  /** Removes the empty files of version 0.7.0, with which `docker start` would run an ended task. Never rejects. */
-  removePlaceholders(taskID: string): Promise<void> {
-    return this.#run(async () => {
-      if (await exists(join(this.#directory, taskID, ENDED))) await this.#remove(taskID);
-    });
   }
 
   /**

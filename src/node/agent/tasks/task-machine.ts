@@ -80,7 +80,7 @@ export class TaskMachine {
     container: ContainerState | undefined,
   ) {
     const { id, status } = assignment.task;
-    const { facts, files, meters } = components;
+    const { facts, meters } = components;
     const { statuses, drainingSince } = facts.now.last;
     this.#components = components;
     this.#wanted = assignmentStateOf(assignment);
@@ -108,7 +108,6 @@ export class TaskMachine {
       drainingSince: drainingSince[id],
       onDrained: (durationMs) => meters.drain.observe(durationMs),
     });
-    if (isTerminal(this.status.state)) void files.removePlaceholders(id);
   }
 
   /** The task as it is now. */

@@ -248,10 +248,6 @@ export class FakeDatapath implements MeshDatapath {
     this.audits += 1;
   }
 
-  async hasEncryptedTunnel(): Promise<boolean> {
-    return false;
-  }
-
   async lostAddresses(): Promise<readonly string[]> {
     return this.#lost;
   }

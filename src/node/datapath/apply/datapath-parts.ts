@@ -120,12 +120,7 @@ export function datapathParts(components: DatapathComponents, init: DatapathInit
   });
   const access = sandboxAccess(clock);
   const sandboxes = new Sandboxes({ access, clock, log, keepsUnanswered });
-  const fastPath = new FastPath({
-    nft,
-    log,
-    offload: components.offload,
-    indexesOf: linkIndexes,
-  });
+  const fastPath = new FastPath({ log, offload: components.offload, indexesOf: linkIndexes });
   meters.offloadReasons = () => [...(components.offload?.reasons() ?? []), ...fastPath.reasons()];
   const overlays = new OverlayDatapath({
     nft,

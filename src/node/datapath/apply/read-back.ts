@@ -6,7 +6,6 @@ import type { Ruleset, Table } from "../../../kernel/nft/ruleset.ts";
 import type { NetworkListing } from "../../../kernel/routes/network-objects.ts";
 import { readSysctls } from "../../../kernel/system/sysctl.ts";
 import {
-  EARLIER_TABLE,
   LINK,
   NOWHERE6,
   TABLE,
@@ -63,12 +62,8 @@ export async function readKernel(nft: HostNft): Promise<KernelReading> {
 }
 
 async function readRuleset(nft: HostNft): Promise<Ruleset> {
-  const tables = new Map<string, Table>();
   const main = await readMainTable(nft);
-  if (main !== undefined) tables.set(TABLE, main);
-  const earlier = await readTable(nft, EARLIER_TABLE);
-  if (earlier !== undefined) tables.set(EARLIER_TABLE, earlier);
-  return tables;
+  return new Map(main === undefined ? [] : [[TABLE, main]]);
 }
 
 async function readMainTable(nft: HostNft): Promise<Table | undefined> {

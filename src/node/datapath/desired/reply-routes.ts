@@ -14,10 +14,7 @@ import { LINK, ROUTE_PROTOCOL } from "../../../shared/mesh/kernel-names.ts";
 import { NODE_INDEX_MAX } from "../../../shared/mesh/mesh.ts";
 import { type MarkLayout, replyMark } from "./rules/mark.ts";
 
-/**
- * Before the main table and the rules of other programs. Version 0.2.0 has its rule at 1000, so these rules apply as
- * soon as an upgrade adds them.
- */
+/** Before the main table and the rules of other programs. */
 export const REPLY_RULE_PRIORITY = 999;
 /** The protocol "kernel". systemd-networkd deletes foreign routing rules of all other protocols. */
 const REPLY_RULE_PROTOCOL = 2;

@@ -9,6 +9,7 @@ import { MESH_PROBE_PORT, PROBE_PORT } from "../../../base/net/endpoint-probe.ts
 import { LINK, TASK_LINK_PREFIX } from "../../../shared/mesh/kernel-names.ts";
 import { BRIDGE_PREFIX } from "../../../shared/mesh/overlay-links.ts";
 import { type FilterTable, USER_CHAIN } from "./filter-table.ts";
+import { isSavedInForward, savedRuleDeletions } from "./saved-rules.ts";
 
 const OWN_CHAIN = "WEFT-FORWARD";
 const FORWARD = "FORWARD";
@@ -70,8 +71,9 @@ export function forwardLacks(table: FilterTable): readonly Lack[] {
 /** Lines for `iptables-restore` that remove Weft's rules, including duplicates. */
 export function removalOf(table: FilterTable, relayedFlag: number): readonly string[] {
   return [
-    ...deletions(table, USER_CHAIN, (rule) => rule === ACCEPT_FRAMES || isOldInUser(rule)),
-    ...deletions(table, FORWARD, (rule) => rule === JUMP || OLD_IN_FORWARD.has(rule)),
+    ...savedRuleDeletions(table),
+    ...deletions(table, USER_CHAIN, (rule) => rule === ACCEPT_FRAMES),
+    ...deletions(table, FORWARD, (rule) => rule === JUMP),
     ...deletions(table, INPUT, (rule) => rule === acceptIncoming(table, relayedFlag)),
     ...deletions(table, OUTPUT, (rule) => rule === ACCEPT_OWN_PROBES),
     ...(table.chains.has(OWN_CHAIN) ? [`-F ${OWN_CHAIN}`, `-X ${OWN_CHAIN}`] : []),
@@ -97,21 +99,16 @@ function hasEngine(chains: FilterTable["chains"]): boolean {
 export function needsForward(table: FilterTable): boolean {
   const { isIPv6, chains } = table;
   if (isIPv6 ? chains.has(USER_CHAIN) : hasEngine(chains)) return true;
-  const hasOwn =
-    chains.has(OWN_CHAIN) || rulesOf(table, FORWARD).some((r) => OLD_IN_FORWARD.has(r));
+  const hasOwn = chains.has(OWN_CHAIN) || rulesOf(table, FORWARD).some(isSavedInForward);
   return isIPv6 && (hasOwn || chains.get(FORWARD)?.drops === true);
 }
 
 function forwardRepairs(table: FilterTable): readonly TableRepair[] {
   if (!needsForward(table)) return [];
-  const old = [
-    ...deletions(table, USER_CHAIN, isOldInUser),
-    ...deletions(table, FORWARD, (rule) => OLD_IN_FORWARD.has(rule)),
-  ];
-  const forward = rulesOf(table, FORWARD).filter((rule) => !OLD_IN_FORWARD.has(rule));
+  const forward = rulesOf(table, FORWARD).filter((rule) => !isSavedInForward(rule));
   return [
     ownChainRepair(table),
-    { lines: old, lacks: [] },
+    { lines: savedRuleDeletions(table), lacks: [] },
     placed(FORWARD, forward, JUMP),
     framesRepair(table),
   ];
@@ -200,19 +197,6 @@ function acceptIncoming({ isIPv6 }: FilterTable, flag: number): string {
 
 /** Without it, this node would take the tasks of each silent daemon for dead. */
 const ACCEPT_OWN_PROBES = `-o ${LINK} -p tcp -m tcp --dport ${MESH_PROBE_PORT}:${PROBE_PORT} -j ACCEPT`;
-
-/** The rules of versions up to 0.2.0, which precede the user's. A firewall's saved rules may contain them too. */
-const OLD_ACCEPTS = [...INTO_MESH, ...FROM_MESH].map((links) => `${links} -j ACCEPT`);
-const OLD_RETURN = new RegExp(`^-i (${LINK}|${TASK_LINK_PREFIX}\\+) -o \\S+ ${RETURN}$`);
-const OLD_IN_FORWARD: ReadonlySet<string> = new Set([
-  ...OLD_ACCEPTS,
-  ACCEPT_FRAMES,
-  ...[...INTO_MESH, ...FROM_MESH, IN_OVERLAY].map((links) => `${links} -j ${USER_CHAIN}`),
-]);
-
-function isOldInUser(rule: string): boolean {
-  return OLD_ACCEPTS.includes(rule) || OLD_RETURN.test(rule);
-}
 
 function deletions(table: FilterTable, chain: string, isOwn: (rule: string) => boolean): string[] {
   return rulesOf(table, chain)

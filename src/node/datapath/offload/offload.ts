@@ -135,8 +135,6 @@ export class Offload {
         for (const link of this.#attached[direction].findLost(points[direction])) lost.add(link);
       }
       this.#apply(view, points);
-      // Version 0.3.0 has programs at the Engine's bridges.
-      removeFrom(this.#programs, points.bridges.difference(points.ingress));
     });
     return [...lost].map((link) => ({ text: `link ${link} had lost its program of flow offload` }));
   }

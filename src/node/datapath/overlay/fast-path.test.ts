@@ -31,8 +31,6 @@ function linksOf(...vnis: readonly number[]) {
 describe("the fast path", () => {
   let kernel: FakePrograms;
   let lines: string[];
-  let transactions: string[];
-  let hasTable: boolean;
   let loads: number;
   let path: FastPath;
   const sizeOf = (map: string) => kernel.maps.get(map)?.size ?? 0;
@@ -41,12 +39,8 @@ describe("the fast path", () => {
 
   beforeEach(() => {
     kernel = new FakePrograms(NAMES);
-    [lines, transactions, hasTable, loads] = [[], [], false, 0];
+    [lines, loads] = [[], 0];
     path = new FastPath({
-      nft: {
-        run: async (transaction) => void transactions.push(transaction),
-        list: async () => (hasTable ? { nftables: [] } : undefined),
-      },
       // Links keep their index.
       indexesOf: (names) => new Map([...names].map((name) => [name, indexOf(name)])),
       log: createLogger({ write: (line) => void lines.push(line) }),
@@ -78,14 +72,12 @@ describe("the fast path", () => {
     assert.deepEqual(["ports", "exits", "links"].map(sizeOf), [0, 0, 0]);
   });
 
-  it("takes the place of an earlier daemon's, and of an earlier version's table", async () => {
+  it("takes the place of an earlier daemon's", async () => {
     const link = indexOf("wx001001");
     kernel.links.set(link, [OTHERS, EARLIER]);
-    hasTable = true;
     await path.apply({ state: linksOf(4097) });
     assert.ok(kernel.at(link).includes(OTHERS));
     assert.deepEqual([kernel.at(link).length, own(link)], [2, 1]);
-    assert.deepEqual(transactions, ["delete table netdev weft_overlay\n"]);
   });
 
   it("forgets the links of a network with it", async () => {

@@ -6,8 +6,6 @@
 import { messageOf } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
 import type { ReasonCount } from "../../../base/metrics/meters.ts";
-import { commit } from "../../../kernel/nft/commit.ts";
-import type { Nft } from "../../../kernel/nft/nft.ts";
 import { localPorts, type Offload } from "../offload/offload.ts";
 import type { Drift } from "../plan/drifts.ts";
 import { fastNetworks, ownEnd } from "./fast-entries.ts";
@@ -15,7 +13,6 @@ import { FrameForwarder } from "./frame-forwarder.ts";
 import type { OverlayState } from "./overlay-state.ts";
 
 export interface FastPathComponents {
-  readonly nft: Nft;
   /** Indexes of those links that exist, by name. */
   readonly indexesOf: (names: Iterable<string>) => ReadonlyMap<string, number>;
   readonly log: Logger;
@@ -36,9 +33,6 @@ export interface FastScope {
 
 /** Without this node's address, the program neither adds nor removes headers. */
 const NO_END = Buffer.alloc(12);
-
-/** Weft 0.1.0 had the fast path in this table. After an upgrade, it would forward frames by outdated addresses. */
-const EARLIER_TABLE = "netdev weft_overlay";
 
 export class FastPath {
   readonly #components: FastPathComponents;
@@ -65,7 +59,6 @@ export class FastPath {
     const isForLater = this.#failure !== undefined && scope.bridges !== undefined;
     if (scope.state.ports.size === 0 || isForLater) return [];
     this.#forwarder = await this.#load();
-    await this.#removeEarlierTable();
     return this.#forwarder === undefined ? [] : await this.#tryToBring(this.#forwarder, scope);
   }
 
@@ -74,10 +67,9 @@ export class FastPath {
     return this.#forwarder?.reasons() ?? [];
   }
 
-  /** Removes what does not disappear with the links. */
-  async reset(): Promise<void> {
+  /** The programs disappear with the links. */
+  reset(): void {
     this.#forwarder = undefined;
-    await this.#removeEarlierTable();
   }
 
   async #load(): Promise<FrameForwarder | undefined> {
@@ -123,11 +115,5 @@ export class FastPath {
       });
     }
     this.#failure = failure;
-  }
-
-  async #removeEarlierTable(): Promise<void> {
-    const { nft } = this.#components;
-    if ((await nft.list(`table ${EARLIER_TABLE}`)) === undefined) return;
-    await commit(nft, [{ kind: "table.delete", table: EARLIER_TABLE }]);
   }
 }

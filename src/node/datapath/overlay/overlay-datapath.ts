@@ -143,7 +143,7 @@ export class OverlayDatapath {
     await this.#sandboxes.stop();
     const rules = await this.#readRules();
     const names = [...linkNames()].filter((name) => OWN_LINKS.test(name));
-    await this.#fastPath.reset();
+    this.#fastPath.reset();
     await commit(this.#nft, planTransaction(rules, new Map()));
     await hostNetwork.remove(names.map((name) => ({ kind: "link.delete", name })));
     this.#actual = undefined;

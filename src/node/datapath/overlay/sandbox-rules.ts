@@ -60,7 +60,7 @@ export function sandboxRules(
   ];
   for (const family of FAMILIES) {
     const ofFamily = virtualIPs.filter(({ address }) => isOfIPv6(address) === (family === "ip6"));
-    sets.push(...setsOf(family, ofFamily), ...earlierTimeouts(family, found));
+    sets.push(...setsOf(family, ofFamily));
     const [balance, forwarder] = [balanceOf(family), `${family}_to_chosen`];
     chains.push([
       forwarder,
@@ -91,11 +91,6 @@ export function withNewChains(found: Ruleset, wanted: Ruleset): Ruleset {
 
 function emptied(set: ElementSet): ElementSet {
   return { ...set, elements: new Map() };
-}
-
-/** Connections that began under version 0.4.0 would lose their timeouts with its object. */
-function earlierTimeouts(family: Family, found: Ruleset): (readonly [string, ElementSet])[] {
-  return [timeoutObject(family)].filter(([name]) => found.get(SANDBOX_TABLE)?.sets.has(name));
 }
 
 /** The virtual IPs in the rules. */

@@ -20,7 +20,7 @@ let firstAtEgress: Programs | undefined;
 
 /**
  * Makes the kernel count the HTTP/1 requests on each TCP connection that this network namespace accepts from now on.
- * Replaces the program of version 0.2.0. Throws if the kernel does not support it.
+ * Throws if the kernel does not support it.
  */
 export async function followRequests(namespace: string): Promise<Repair> {
   const object = await loaded();

@@ -14,10 +14,7 @@ import { ANSWER_MARK, markRules } from "./answer-marks.ts";
 import { type AnsweringTask, type Side, sidesOf } from "./answer-sides.ts";
 import { writeTables } from "./container-tables.ts";
 
-/**
- * The routing tables of the first side. A daemon of 0.6.0 selects `bySource` by the address in every task. With a default
- * route there, a bound socket would bypass the task's VPN.
- */
+/** The routing tables of the first side. A task that may run a VPN has only `byMark`. */
 const TABLES = { bySource: 9338, byMark: 9438 } as const;
 /** The priority of the rule for the main table. */
 const MAIN_PRIORITY = 32_766;

@@ -11,7 +11,6 @@ const FLOWS = [
   makeFlow({ state: "TIME_WAIT", leftS: 100 }),
   makeFlow({ state: "FIN_WAIT", leftS: 119 }),
   makeFlow({ state: "FIN_WAIT", leftS: 9 }),
-  makeFlow({ state: "SYN_RECV" }),
   makeFlow({ state: "SYN_RECV", leftS: 59, isAssured: false }),
   makeFlow({ leftS: 9 }),
 ];
@@ -30,5 +29,5 @@ it("has the live endpoints of each port, all routed endpoints, and their connect
   assert.equal(revision, 7);
   assert.deepEqual(ports[0], { protocol: "tcp", publishedPort: 8080, live: ["10.255.0.9"] });
   assert.deepEqual([...routed].sort(), ["10.255.0.10", "10.255.0.9"]);
-  assert.deepEqual(connections, { "10.255.0.9": 4 });
+  assert.deepEqual(connections, { "10.255.0.9": 3 });
 });

@@ -72,13 +72,11 @@ function endpointsIn({ sets }: Table): ReadonlyMap<string, ReadonlyMap<string, s
 
 /**
  * Whether a connection is open or half-closed. Conntrack also lists closed ones for a while. If flow offload has forwarded
- * a reset, only the timeout shows that. Version 0.2.0 leaves open connections in SYN_RECV.
+ * a reset, only the timeout shows that.
  */
-function isOpen({ state, isAssured, leftS }: TrackedFlow): boolean {
+function isOpen({ state, leftS }: TrackedFlow): boolean {
   if (state === "CLOSE_WAIT") return true;
-  const isListedOpen =
-    state === "ESTABLISHED" || state === "FIN_WAIT" || (state === "SYN_RECV" && isAssured);
-  return isListedOpen && leftS * 1_000 > RESET_MS;
+  return (state === "ESTABLISHED" || state === "FIN_WAIT") && leftS * 1_000 > RESET_MS;
 }
 
 /** Counts flows by the source of their reply, which is the task for every kind of forwarding. */

@@ -52,12 +52,6 @@ test("flows of the other address family are left out", async () => {
   assert.deepEqual(await decodeAnswer(await encode({ flows: [flow] }), "fd99::50"), { flows: [] });
 });
 
-test("an answer of version 0.3.0 gives its flows", async () => {
-  const answer = { flows: [flow], staying: [{ client, port: 443, via: "192.168.99.100" }] };
-  const decoded = await decodeAnswer(gzipSync(JSON.stringify(answer)), handover.address);
-  assert.deepEqual(decoded, { flows: [flow] });
-});
-
 test("a full list of unrelated IPv6 clients fits into a message of the gossip", async () => {
   const random = seededRandom(1);
   const below = (bound: number) => Math.floor(random.next() * bound);

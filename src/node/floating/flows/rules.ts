@@ -2,7 +2,7 @@
  * The nftables table of a handover, one for each address. Its rules act only through set elements with a timeout, so a
  * table that a killed daemon leaves behind becomes harmless. Pure.
  */
-import { addressOfBytes, isOfIPv6 } from "../../../base/net/ip-address.ts";
+import { isOfIPv6 } from "../../../base/net/ip-address.ts";
 import { addressTypeOf, type Family } from "../../../kernel/nft/family.ts";
 import { bytesOf } from "../../../kernel/packets/raw-packet.ts";
 import { LINK, TASK_LINKS } from "../../../shared/mesh/kernel-names.ts";
@@ -23,17 +23,15 @@ const ELEMENTS_MAX = 1_000;
 /** The datapath gives a packet the zone of its sender's MAC address, and a zone would undo `notrack`. */
 const NO_NODE = "02:00:00:00:00:00";
 
-/** Only version 0.3.0 makes the tables `pass` and `keep`. */
-const TABLE_NAME = / weft_(move|delay|pass|keep)_([\da-f]{8}|[\da-f]{32})$/;
+const TABLE_NAME = / weft_(?:move|delay)_(?:[\da-f]{8}|[\da-f]{32})$/;
 
 export function tableOf(address: string, kind: "move" | "delay" = "move"): string {
   return `${familyOf(address)} weft_${kind}_${bytesOf(address).toString("hex")}`;
 }
 
-/** The reverse of `tableOf`. Undefined for other tables. */
-export function addressOfTable(table: string): string | undefined {
-  const digits = TABLE_NAME.exec(table)?.[2];
-  return digits === undefined ? undefined : addressOfBytes(Buffer.from(digits, "hex"));
+/** Whether `tableOf` has made this name. */
+export function isHandoverTable(table: string): boolean {
+  return TABLE_NAME.test(table);
 }
 
 /** Works if the table does not exist, too. */

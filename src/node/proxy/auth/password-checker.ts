@@ -1,4 +1,4 @@
-/** Answers HAProxy's questions about passwords. A question is the line `LIST TOKEN CLIENT ROUTE`. A process that 0.4.0 has started names no route. */
+/** Answers HAProxy's questions about passwords. A question is the line `LIST TOKEN CLIENT ROUTE`. */
 import { once } from "node:events";
 import { rmSync } from "node:fs";
 import { createServer, type Server, type Socket } from "node:net";
@@ -63,7 +63,7 @@ export class PasswordChecker {
     if (known !== undefined) return void known.push(socket);
     const sockets = [socket];
     this.#pending.set(question, sockets);
-    const [listID = "", token = "", address = "", route = listID] = question.split(" ");
+    const [listID = "", token = "", address = "", route = ""] = question.split(" ");
     // HAProxy closes a socket when it gives up its request.
     const check = async (): Promise<Verdict> =>
       sockets.some(({ writable }) => writable)

@@ -10,11 +10,8 @@ export const ONE_OFF_TASKS = "one-off-tasks";
 /** The node gives a Compose project's mounts their meaning (`volumes/project-mounts.ts`), and reads packs. One of 0.8.0 does not. */
 export const PROJECT_MOUNTS = "project-mounts";
 
-/** The features that a node lists in its description. Every node has the first four, but managers of 0.8.0 ask for them. */
+/** The features that a node lists in its description. Every node has the first two, but managers of 0.8.0 ask for them. */
 export const NODE_FEATURES: readonly string[] = [
-  "volume-policy",
-  "keeper-probes",
-  "encryption-setting",
   "file-checks",
   COPY_RECORDS,
   LOG_POSITIONS,

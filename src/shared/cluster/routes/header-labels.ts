@@ -8,7 +8,7 @@ import type { Labels } from "../objects.ts";
 const QUOTED_HEADER = /^(?:clear-site-data|etag|if-match|if-none-match)$/i;
 
 export interface HeaderLabel extends RouteLabel {
-  /** The value in a form that needs no exception, so 0.4.0 reads it too. Undefined if the label has no effect. */
+  /** The value in a form that needs no exception. Undefined if the label has no effect. */
   readonly text: string | undefined;
 }
 

@@ -210,7 +210,7 @@ test("options are read as users write them", () => {
     });
 });
 
-test("an empty request header is removed and needed quotes stay, in a form that 0.4.0 reads", () => {
+test("an empty request header is removed and needed quotes stay, in an explicit form", () => {
   for (const [name, text, value, stored] of [
     ["X-Webauth-User", "", "", "-"],
     ["X-Webauth-User", ' "" ', "", "-"],

@@ -325,7 +325,7 @@ export type Hello = Message<"weft.v1.Hello"> & {
   version: string;
 
   /**
-   * The node answers AskRelay and AskUsage.
+   * Always true. Without it, a manager of 0.8.0 sends no AskRelay or AskUsage.
    *
    * @generated from field: bool serves_tasks = 40;
    */

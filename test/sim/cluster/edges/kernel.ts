@@ -69,7 +69,6 @@ export class Kernel implements MeshDatapath {
     trafficHistory: async () => undefined,
   };
   audit = async () => {};
-  hasEncryptedTunnel = async () => this.view?.encrypted === true;
   lostAddresses = async () => [];
   watchLinks = () => {};
 }

@@ -81,22 +81,17 @@ scenario(
 );
 
 scenario(
-  "encryption: without a manager, the tunnel stays encrypted after a boot, and with the files of 0.6.0",
+  "encryption: without a manager, the tunnel stays encrypted after a boot or a restart",
   THREE,
   async ({ cluster, converge }) => {
     await converge();
-    const [manager, booted, upgraded] = cluster.nodes as Three;
-    for (const node of [manager, booted, upgraded]) await node.stopDaemon();
+    const [manager, booted, restarted] = cluster.nodes as Three;
+    for (const node of [manager, booted, restarted]) await node.stopDaemon();
     booted.powerOff();
     booted.powerOn();
-    const path = "/run/weft/mesh.json";
-    const files = upgraded.host.disk.filesAt(path);
-    const stored = JSON.parse(String(files.readFile(path)));
-    delete stored.mesh.network.encrypted;
-    files.writeFile(path, JSON.stringify(stored));
-    upgraded.startDaemon();
+    restarted.startDaemon();
     await cluster.world.sleep(10_000);
-    for (const { kernel } of [booted, upgraded]) assert.equal(kernel.view?.encrypted, true);
+    for (const { kernel } of [booted, restarted]) assert.equal(kernel.view?.encrypted, true);
   },
 );
 

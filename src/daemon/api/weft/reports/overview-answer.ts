@@ -54,7 +54,7 @@ export interface OverviewNode {
   readonly State: string;
   readonly Availability: string;
   readonly Addr: string;
-  /** Weft's version. Absent until the node connects to a leader with 0.3.0 or newer. */
+  /** Weft's version. Absent until the node connects. */
   readonly Version?: string;
   /** The node's problems as text. Empty without problems. */
   readonly Message: string;

@@ -111,7 +111,6 @@ function sumOf(tasks: readonly TaskStats[]): Usage & { readonly Tasks: number } 
 
 function problemOf(node: Node, usage: NodeUsage | undefined, tasks: readonly TaskStats[]) {
   if (usage === "silent") return "it did not answer in time";
-  if (usage === "unsupported") return "its version of Weft cannot measure tasks";
   if (usage === undefined) {
     return node.status.state === "down" ? "it is down" : "it has no session with the managers";
   }

@@ -29,8 +29,8 @@ export interface WhyService {
   readonly Remarks?: readonly string[];
   /** By remark, the fix for a user who has not intended it. */
   readonly Advice?: Readonly<Record<string, string>>;
-  /** The state of its last deploy. Managers of 0.4.0 do not send it. */
-  readonly Deploy?: DeployState;
+  /** The state of its last deploy. */
+  readonly Deploy: DeployState;
   /** Set if its last change is a rollback. */
   readonly Rollback?: "automatic" | "manual";
 }

@@ -158,7 +158,7 @@ export function setTimeouts(family: Family, synSentS?: number): string {
   return `ct timeout set "${timeoutName(family, synSentS)}"`;
 }
 
-/** Open connections refer to the object that earlier versions made, and would lose their timeouts with it. So the name stays. */
+/** Open connections refer to the object, and would lose their timeouts if an upgrade changed its name. */
 function timeoutName(family: Family, synSentS: number | undefined): string {
   return `${synSentS === undefined ? "led" : `syn${synSentS}`}_tcp${suffixOf(family)}`;
 }
