@@ -4,7 +4,7 @@ import { silentLogger } from "../../base/logger.ts";
 import type { SavedState } from "./saved-state.ts";
 import { listeningNow } from "./state-at-start.ts";
 
-test("a manager listens in the family that it advertises, whatever 0.4.0 has stored", () => {
+test("a manager listens in the family that it advertises, whatever is stored", () => {
   const listening = (advertiseAddr: string) => {
     const stored = { role: "manager", listenAddr: "0.0.0.0:2377", advertiseAddr } as SavedState;
     return listeningNow(stored, silentLogger).listenAddr;

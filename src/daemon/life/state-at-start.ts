@@ -51,8 +51,7 @@ export async function refuseCopy(
 }
 
 /**
- * Adds the interface of the node's address, because that interface may get another address later. Earlier versions did
- * not store it.
+ * Adds the interface of the node's address, because that interface may get another address later.
  */
 export function withInterface(state: SavedState, file: SavedStateFile, log: Logger): SavedState {
   const { dataPathAddr, ...rest } = state;
@@ -68,7 +67,7 @@ export function withInterface(state: SavedState, file: SavedStateFile, log: Logg
 
 /**
  * Adapts a manager's listen address if the host has lost it. The manager can then start, and users can give it a new
- * address. Version 0.4.0 may also have stored 0.0.0.0 for a manager that advertises IPv6.
+ * address. It listens in the family that it advertises.
  */
 export function listeningNow(state: SavedState, log: Logger): SavedState {
   const { role, listenAddr: configured } = state;

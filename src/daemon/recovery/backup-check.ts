@@ -1,5 +1,5 @@
 /** Verifies a backup, for `weft backup --check` and before a restore. It needs no daemon and no unlock key. */
-import { existsSync, statSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { NewerFormatError } from "../../base/disk/file-format.ts";
 import { WrongFileError } from "../../base/disk/files.ts";
@@ -13,7 +13,7 @@ import { certificatesDirectory } from "../../shared/certificates/join.ts";
 import { KEY_FILE, NodeCertificates } from "../../shared/certificates/node-certificates.ts";
 import { type SavedState, SavedStateFile } from "../life/saved-state.ts";
 import { CannotRunTarError, unpack } from "./backup-archive.ts";
-import { type BackupManifest, type Counts, verifiedManifest } from "./backup-manifest.ts";
+import { type Counts, type ReadManifest, verifiedManifest } from "./backup-manifest.ts";
 
 export interface CheckedBackup {
   /** The manager that made it. */
@@ -23,8 +23,7 @@ export interface CheckedBackup {
   readonly counts: Counts;
   /** Whether a restore needs the unlock key. */
   readonly isLocked: boolean;
-  /** Undefined for a backup of Weft 0.2.0. */
-  readonly manifest: BackupManifest | undefined;
+  readonly manifest: ReadManifest;
 }
 
 /** Extracts the backup into `directory`, and throws unless it is whole. */
@@ -54,16 +53,12 @@ async function checkFiles(directory: string): Promise<CheckedBackup> {
   }
   const counts = countObjects(storeDirectory(directory));
   if (counts["cluster"] === undefined) throw new Error("its store has no cluster");
-  const expected = manifest?.counts ?? counts;
+  const expected = manifest.counts ?? counts;
   for (const kind of Object.keys({ ...expected, ...counts })) {
     const [has, wanted] = [counts[kind] ?? 0, expected[kind] ?? 0];
     if (has !== wanted) throw new Error(`it has ${has} of ${wanted} objects of the kind ${kind}`);
   }
-  // Weft 0.2.0 wrote node.json for each backup, and tar keeps a file's time.
-  const madeAt =
-    manifest === undefined
-      ? statSync(join(directory, "node.json")).mtimeMs
-      : Date.parse(manifest.createdAt);
+  const madeAt = Date.parse(manifest.createdAt);
   return { state, madeAt, counts, manifest, isLocked: isLocked(storeDirectory(directory)) };
 }
 

@@ -1,9 +1,8 @@
 /**
- * The file in a backup that describes it: the number of objects, and a checksum of each other file. It lies in the
- * store's directory, where Weft 0.2.0 ignores it. Backups of that version have none.
+ * The file in a backup that describes it: the number of objects, and a checksum of each other file.
  */
 import { createHash } from "node:crypto";
-import { createReadStream, existsSync, readdirSync, writeFileSync } from "node:fs";
+import { createReadStream, existsSync, readdirSync, statSync, writeFileSync } from "node:fs";
 import { join, relative } from "node:path";
 import { pipeline } from "node:stream/promises";
 import * as v from "valibot";
@@ -33,11 +32,14 @@ export async function writeManifest(directory: string, manifest: BackupManifest)
   writeFileSync(join(directory, MANIFEST), text, { mode: 0o600 });
 }
 
-/** Throws if a file in `directory` is missing, added or changed. Undefined for a backup without a manifest. */
-export async function verifiedManifest(directory: string): Promise<BackupManifest | undefined> {
+/** Without `counts`, nothing shows whether the backup is complete. */
+export type ReadManifest = Omit<BackupManifest, "counts"> & { readonly counts?: Counts };
+
+/** Throws if a file in `directory` is missing, added or changed. */
+export async function verifiedManifest(directory: string): Promise<ReadManifest> {
   const found = await checksumsIn(directory);
   const text = readIfPresent(join(directory, MANIFEST));
-  if (text === undefined) return undefined;
+  if (text === undefined) return missingManifest(directory);
   const { success, output } = v.safeParse(stored, readFormatted(MANIFEST, text, FORMAT));
   if (!success) throw new Error(`${MANIFEST} is damaged`);
   const { sha256: expected, ...manifest } = output;
@@ -46,6 +48,13 @@ export async function verifiedManifest(directory: string): Promise<BackupManifes
     if (found[name] !== expected[name]) throw new Error(`${name} does not match its checksum`);
   }
   return manifest;
+}
+
+/** Version 0.2.0 writes no manifest. It writes node.json for each backup, and tar keeps a file's time. */
+function missingManifest(directory: string): ReadManifest {
+  const state = statSync(join(directory, "node.json"), { throwIfNoEntry: false });
+  if (state === undefined) throw new Error("it has no manager");
+  return { createdAt: state.mtime.toISOString(), isCurrent: true };
 }
 
 /** SHA-256 by path. Throws for a link or a device, which would lead out of the directory. */

@@ -162,7 +162,7 @@ test("a damaged backup is refused with the cause, and the host stays as it was",
   await refused(await edited(whole, withoutStore), /its store has no cluster/);
   const file = await edited(whole, (at) => remove(at, MANIFEST));
   const { manifest, counts } = await restoreBackup({ dataDir, file, ...components });
-  assert.deepEqual([manifest, counts["config"]], [undefined, 20]);
+  assert.deepEqual([manifest.counts, counts["config"]], [undefined, 20]);
 });
 
 test("a restore reports the time of the backup before it changes the host", async () => {
@@ -192,7 +192,7 @@ test("without a quorum, a backup is made only on request", { skip: missingEtcd()
   const [follower = leader] = managers.all.filter((each) => each !== leader);
   const content = async (file: string) => {
     const { manifest, counts } = await unpackChecked(file, fs.mkdtempSync(`${file}-`));
-    return { isCurrent: manifest?.isCurrent, configs: counts["config"] };
+    return { isCurrent: manifest.isCurrent, configs: counts["config"] };
   };
   await addConfigs(managers, 3);
   assert.deepEqual(await content(await backUp(follower)), { isCurrent: true, configs: 3 });

@@ -192,7 +192,6 @@ export class Dispatcher implements Startable {
       if (!isTemporary(error)) throw error;
       this.#log.error("the nodes' states are not updated", { error });
     }
-    this.#reports.maskStoredErrors();
     this.#updates.markAll();
     this.#diagnosis.start();
   }

@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { UnavailableError } from "../../base/errors.ts";
-import type { SecretID } from "../../base/ids.ts";
 import { silentLogger } from "../../base/logger.ts";
 import { FakeClock } from "../../base/testing/fake-clock.ts";
 import { eventually } from "../../daemon/testing/loopback-cluster.ts";
@@ -63,23 +62,6 @@ describe("what nodes report", () => {
       transactions.map(({ length }) => length),
       [17, 17, 6],
     );
-  });
-
-  it("loses the secret that an earlier version's template has quoted, also in the store", async () => {
-    const { writer, store } = await setUp(0);
-    const spec = {
-      containerSpec: { image: "web", secrets: [{ secretID: "s1" as SecretID, secretName: "key" }] },
-    };
-    const status = { ...update("", "rejected").status, err: "template: expansion:1:9: hush" };
-    await store.update((tx) => {
-      tx.put("task", { ...makeTask({ id: "stored", nodeID: "quiet", spec }), status });
-      tx.put("task", makeTask({ id: "reported", nodeID: "loud", state: "assigned", spec }));
-    });
-    writer.maskStoredErrors();
-    await writer.submit({ nodeID: "loud", statuses: [{ taskID: "reported", status }] });
-    const err = "template: expansion:1:9: the reason is hidden, because it may quote a secret";
-    for (const id of ["stored", "reported"])
-      assert.deepEqual(statusOf(store, id), { ...status, err });
   });
 
   it("of one task is its last status, and never goes back", async () => {

@@ -14,11 +14,9 @@ import {
   type NodeDescription,
   type PortConfig,
   type PortProblem,
-  portsOverIPv6,
   type Task,
   type TaskStatus,
 } from "../../shared/cluster/objects.ts";
-import { withoutQuotedSecret } from "../../shared/cluster/tasks/payload-template.ts";
 import { portKey } from "../../shared/mesh/mesh.ts";
 import type { RefusedStatus, TaskStatusUpdate } from "../../shared/protocol/assignment.ts";
 import { takeReport } from "../local-volumes/copy-reports.ts";
@@ -101,15 +99,6 @@ export class ReportWriter {
       this.#pending.set(report.nodeID, pending);
       this.#wake();
     });
-  }
-
-  /** Writes again the statuses in which an earlier version may have stored a secret. After a failure the next leader does. */
-  maskStoredErrors(): void {
-    for (const task of this.#store.view().list("task")) {
-      const { id: taskID, nodeID, status } = task;
-      if (nodeID === undefined || withoutQuotedSecret(task) === task) continue;
-      this.submit({ nodeID, statuses: [{ taskID, status }] }).catch(() => {});
-    }
   }
 
   /** Resolves when no transaction runs. Reports that wait for their node's budget are left. */
@@ -257,7 +246,7 @@ function writeReport(tx: Transaction, report: NodeReport): void {
     const task = tx.get("task", update.taskID);
     if (task === undefined || refusalOf(task, report.nodeID, update) !== undefined) continue;
     if (!isForward(task.status, update.status)) continue;
-    tx.put("task", withoutQuotedSecret({ ...task, status: update.status }));
+    tx.put("task", { ...task, status: update.status });
   }
   const node = tx.get("node", report.nodeID);
   const { portProblems, description } = report;
@@ -296,7 +285,7 @@ function withOwnPorts(task: Task | undefined, update: TaskStatusUpdate): TaskSta
   const own = task?.endpoint?.ports ?? [];
   const ports = publishedOf(own, portStatus?.ports ?? []);
   const named = new Set(ipv6Ports);
-  const known = new Set([...own.map(targetKey), ...(task ? portsOverIPv6(task.status) : [])]);
+  const known = new Set([...own.map(targetKey), ...(task?.status.ipv6Ports ?? [])]);
   const served = [...known].filter((key) => named.has(key)).sort();
   return {
     ...update,

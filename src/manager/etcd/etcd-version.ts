@@ -13,8 +13,8 @@ const VERSION_MS_MAX = 30_000;
 const SUITABLE = `${SERIES}.${PATCH_MIN} or a later ${SERIES}`;
 
 /**
- * Throws if the program is missing or unsuitable. Weft 0.2.0 accepted every version, and a refusal would cost such a
- * cluster its quorum. So a program of the series that wrote `dataDir` stays in use, and the result is a warning.
+ * Throws if the program is missing or unsuitable. A refusal would cost a cluster that already runs it its
+ * quorum. So a program of the series that wrote `dataDir` stays in use, and the result is a warning.
  */
 export async function checkEtcd(
   given: string | undefined,

@@ -13,8 +13,8 @@
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { defined } from "../../base/data/defined.ts";
 import { isLaterKind, type StoredObject, type Write } from "../store/driver.ts";
+import { migratedObject } from "../store/object-migrations.ts";
 import type { Change, Kind, Revision, StoreEvent } from "../store/store.ts";
-import { objectOfStored } from "../store/stored-form.ts";
 import type { ValueCodec } from "../store/value-codec.ts";
 import {
   Compare_CompareResult,
@@ -115,7 +115,7 @@ export function objectOf(kv: KeyValue, codec: ValueCodec): StoredObject {
   const name = textOf(kv.key);
   const [, , kind] = name.split("/");
   // Only `putObject` writes these values.
-  return objectOfStored(kind, JSON.parse(codec.open(textOf(kv.value), name)));
+  return migratedObject(kind, JSON.parse(codec.open(textOf(kv.value), name)));
 }
 
 export function secretOf(kv: KeyValue, codec: ValueCodec): readonly [name: string, value: string] {

@@ -2,7 +2,7 @@
  * Limits the size of etcd's database. etcd's own quota is off, because its alarm NOSPACE refuses every write: also
  * removals, and the record of a new leader. Weft's limit refuses only users' new objects.
  *
- * Data that Weft 0.2.0 has left may still have the alarm.
+ * The alarm is part of etcd's data, so an etcd that ran with a quota may have left it there.
  */
 import { type Clock, type Timer } from "../../base/clock.ts";
 import { messageOf, UnavailableError } from "../../base/errors.ts";

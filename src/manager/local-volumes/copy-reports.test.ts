@@ -15,7 +15,6 @@ import {
   stayingCluster,
 } from "../orchestrator/testing/volume-clusters.ts";
 import { findNode } from "../store/queries/finders.ts";
-import { copyOn } from "./copies.ts";
 import { forgetCopies, returnToCopy } from "./volume-choices.ts";
 
 const HELD: VolumeWriter = { volume: "data", service: "db", slot: 1 };
@@ -230,13 +229,6 @@ test("a scheduled job does not wait for the report of a dead node", async () => 
   ]);
   await cluster.advance(60_000);
   assert.equal(cluster.spread("backup"), "n1:1");
-});
-
-test("the stored record of a node that has returned to 0.6.0 proves nothing", async () => {
-  await using cluster = await restarted();
-  await connect(cluster, "n1", { localVolumes: ["data"], features: [] }, []);
-  await report(cluster, "n2", written("b", 2, "a"));
-  assert.equal(copyOn(cluster.store.view(), "data", "n1")?.state, "diverged");
 });
 
 for (const [what, copyRecords, problem] of [

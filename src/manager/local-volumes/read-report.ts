@@ -20,13 +20,7 @@ import { hasCopy } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store/store.ts";
 import { markOf } from "./move-marks.ts";
 import { earlierNodesOf } from "./rejoined-hosts.ts";
-import {
-  hasUsersFilesOf,
-  isDeletedOn,
-  lastRecordsOf,
-  recordOn,
-  recordsOn,
-} from "./stored-records.ts";
+import { hasUsersFilesOf, isDeletedOn, recordOn, recordsOn } from "./stored-records.ts";
 import { isWaived } from "./unreported-nodes.ts";
 import {
   claimKeyOf,
@@ -80,7 +74,7 @@ function lossOf(snapshot: Snapshot, before: Node, record: CopyRecord): StoredRec
 
 /** A lost copy and its successor can lie in one volume, so the generation comes first. */
 function storedOf(node: Node, record: CopyRecord): StoredRecord | undefined {
-  const ofVolume = lastRecordsOf(node).filter(
+  const ofVolume = recordsOn(node).filter(
     ({ volume, identity }) => volume === record.volume && identity === record.identity,
   );
   return (

@@ -2,7 +2,6 @@
 
 import { present } from "../../base/data/defined.ts";
 import { onceForEach } from "../../base/data/memo.ts";
-import { COPY_RECORDS } from "../../shared/cluster/nodes/node-features.ts";
 import type { Node, StoredRecord, Task, VolumeClaim } from "../../shared/cluster/objects.ts";
 import { keepsData } from "../../shared/cluster/tasks/failover.ts";
 import { contentOf, isMissing, lastTurnOf } from "../../shared/cluster/volumes/copy-records.ts";
@@ -15,13 +14,8 @@ import { decodeRecords } from "../../shared/cluster/volumes/record-format.ts";
 import type { Snapshot } from "../store/store.ts";
 import { sentVolumesOf } from "./move-marks.ts";
 
-/** A node whose last session had 0.6.0 has written without recording, so its stored records prove nothing. */
 export function recordsOn(node: Node | undefined): readonly StoredRecord[] {
-  return node?.description?.features?.includes(COPY_RECORDS) ? lastRecordsOf(node) : [];
-}
-
-export function lastRecordsOf({ copyRecords }: Node): readonly StoredRecord[] {
-  return copyRecords === undefined ? [] : decodeRecords(copyRecords);
+  return node?.copyRecords === undefined ? [] : decodeRecords(node.copyRecords);
 }
 
 /** The record of the node's copy, or of its last one if it has none. */
@@ -73,5 +67,5 @@ export function withTurn(snapshot: Snapshot, task: Task, node: Node): Task {
 }
 
 const turnsOf = onceForEach((nodes: readonly Node[]) =>
-  nodes.map((node) => Math.max(0, ...lastRecordsOf(node).map(lastTurnOf))),
+  nodes.map((node) => Math.max(0, ...recordsOn(node).map(lastTurnOf))),
 );

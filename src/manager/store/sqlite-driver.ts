@@ -8,12 +8,12 @@ import type { DatabaseSync, StatementSync } from "node:sqlite";
 import { setImmediate } from "node:timers/promises";
 import { batchesOf } from "./batches.ts";
 import { RevisionConflict, type StoredObject, type StoredState } from "./driver.ts";
+import { migratedObject } from "./object-migrations.ts";
 import { ObjectTables, type Row } from "./object-tables.ts";
 import { isDamage, openError, StoreDamagedError, writeError } from "./sqlite-errors.ts";
 import { markEncrypted, openStoreFile } from "./sqlite-file.ts";
 import type { Revision, StoreEvent } from "./store.ts";
 import type { StoreSuccessor } from "./store-copy.ts";
-import { objectOfStored } from "./stored-form.ts";
 import { PLAIN_VALUES, type ValueCodec } from "./value-codec.ts";
 
 /** Damaged objects that an error names. It counts the others. */
@@ -243,7 +243,7 @@ export function parsedObject(
     const object: unknown = JSON.parse(codec.open(String(row["json"]), name));
     const isObject = object !== null && typeof object === "object" && "id" in object;
     if (!isObject || object.id !== row["id"]) return undefined;
-    return objectOfStored(row["kind"], object);
+    return migratedObject(row["kind"], object);
   } catch {
     return undefined;
   }

@@ -13,6 +13,8 @@ const FORMAT = { current: 1, since: "0.1.0" };
 const ENCRYPTED = 500;
 /** SQL that turns format 1 into format 2, format 2 into format 3, and so on. */
 const MIGRATIONS: readonly string[] = [];
+/** Version 0.1.0 keeps a log of changes in a file of format 1. object-migrations.ts has the old forms of objects. */
+const DROP_CHANGE_LOG = "DROP TABLE IF EXISTS changes";
 
 const TABLES = `
   CREATE TABLE IF NOT EXISTS meta (name TEXT PRIMARY KEY, value INTEGER NOT NULL) WITHOUT ROWID;
@@ -120,13 +122,11 @@ function copyInto(database: DatabaseSync, path: string): void {
   syncWritten(path);
 }
 
-/** Gives unused space back to the file system. Weft 0.1.0 kept a log of changes in the file. */
+/** Gives unused space back to the file system. */
 function shrink(database: DatabaseSync): void {
   const count = (sql: string) => Number(Object.values(database.prepare(sql).get() ?? {})[0]);
   try {
-    if (count("SELECT count(*) FROM sqlite_master WHERE name = 'changes'") > 0) {
-      database.exec("DROP TABLE changes");
-    }
+    database.exec(DROP_CHANGE_LOG);
     const free = count("PRAGMA freelist_count");
     if (free < FREE_PAGES_MIN || 2 * free < count("PRAGMA page_count")) return;
     database.exec("VACUUM; PRAGMA wal_checkpoint(TRUNCATE)");

@@ -85,7 +85,7 @@ export class MoveReaper implements Startable {
   }
 }
 
-/** Only a leader of 0.3.0 starts a task on a stale copy. That copy then has the newest writes, and `weft why` warns. */
+/** A claim on a stale copy shows that a task has run there. That copy then has the newest writes, and `weft why` warns. */
 function isObsolete(snapshot: Snapshot, copy: UnusableCopy): boolean {
   const { volume, state } = copy;
   if (volumeMoves(snapshot).some(({ volumes }) => volumes.includes(volume))) return false;

@@ -143,8 +143,9 @@ test("a change of the mesh does not write the whole cluster to the disk at once"
 });
 
 test("a change of a task is soon on the disk, without the mesh", async () => {
-  const facts = new FactTable({ mesh: makeMesh(7) });
+  const facts = new FactTable();
   const files = open(facts);
+  facts.set("mesh", makeMesh(7));
   setTasks(facts, [task]);
   await eventually("the first write", () => existsSync(pathOf("memory.json")));
   setTasks(facts, [task, makeTask("t2")]);
@@ -167,16 +168,6 @@ test("the changes of a burst share one write", async (context) => {
   await files.stop();
   assert.equal(jsonAt("assigned.json").tasks.length, 3);
   assert.ok(!existsSync(pathOf("assigned.json.journal")));
-});
-
-test("a file that an earlier version has written since counts", async () => {
-  await write(known);
-  const { format, nodeID, mesh } = JSON.parse(readFileSync(pathOf("memory.json"), "utf8"));
-  assert.deepEqual([format, nodeID], [1, "n1"]);
-  const older = { format, nodeID, tasks: [], statuses: {}, mesh: { ...mesh, revision: 9 } };
-  writeFileSync(pathOf("memory.json"), JSON.stringify(older));
-  const read = await open().read();
-  assert.deepEqual([read?.tasks, read?.mesh?.revision], [[], 9]);
 });
 
 /** Leaves the files as a daemon that is killed after these assignments, one write for each. */
@@ -206,15 +197,35 @@ test("the last written mesh survives a power failure", async () => {
   await files.stop();
 });
 
-test("tasks that an earlier version has left count, until this version writes again", async () => {
-  await crashAfter([task]);
-  const older = { ...jsonAt("assigned.json"), sequence: 90, tasks: [makeTask("t2")] };
-  writeFileSync(pathOf("tasks.json"), JSON.stringify(older));
-  writeFileSync(pathOf("memory.json"), JSON.stringify({ ...older, sequence: 89 }));
-  assert.deepEqual((await open().read())?.tasks, plain(older.tasks));
-  await crashAfter([makeTask("t3")]);
-  assert.deepEqual((await open().read())?.tasks, plain([makeTask("t3")]));
-  assert.equal(jsonAt("memory.json").tasks, undefined);
+const OLD = { format: 1, nodeID: "n1", statuses: {} };
+
+for (const [what, sequence, expected] of [
+  ["an older memory.json", { sequence: 89 }, "t2"],
+  ["a newer memory.json", { sequence: 91 }, "t3"],
+  ["the memory.json of 0.1.0", {}, "t3"],
+] as const) {
+  test(`the newest tasks of an earlier version move to assigned.json, beside ${what}`, async () => {
+    await crashAfter([task]);
+    const [own, all] = ["t2", "t3"].map((id) => ({ ...OLD, tasks: [makeTask(id)] }));
+    writeFileSync(pathOf("tasks.json"), JSON.stringify({ ...own, sequence: 90 }));
+    writeFileSync(pathOf("memory.json"), JSON.stringify({ ...all, ...sequence }));
+    for (const start of ["first", "second"])
+      assert.deepEqual((await open().read())?.tasks, plain([makeTask(expected)]), start);
+    assert.ok(!existsSync(pathOf("tasks.json")));
+    await crashAfter([makeTask("t4")]);
+    assert.deepEqual((await open().read())?.tasks, plain([makeTask("t4")]));
+    assert.equal(jsonAt("memory.json").tasks, undefined);
+  });
+}
+
+test("a secret that a template's error of 0.3.0 quotes leaves the disk", async () => {
+  const containerSpec = { image: "web", secrets: [{ secretID: "s1", secretName: "key" }] };
+  const status = { ...task.status, err: "template: expansion:1:9: can't iterate over hush" };
+  const tasks = [{ ...task, spec: { containerSpec }, status }];
+  writeFileSync(pathOf("tasks.json"), JSON.stringify({ ...OLD, tasks, statuses: { t1: status } }));
+  const read = await open().read();
+  assert.match(read?.statuses["t1"]?.err ?? "", /expansion:1:9: the reason is hidden/);
+  assert.doesNotMatch(readFileSync(pathOf("assigned.json"), "utf8"), /hush/);
 });
 
 test("the link of a killed daemon of 0.6.0 hides no task after a boot", async () => {
@@ -265,8 +276,9 @@ test("a crash costs as many bytes beside 100 services as beside 10", async (cont
       const ingress = { ...ingressOf(makeMesh(7)), services: all };
       return { ...makeMesh(7), networks: [ingress, { ...LAN, services: all }] };
     };
-    const facts = new FactTable({ mesh: meshWith("t1") });
+    const facts = new FactTable();
     const files = open(facts);
+    facts.set("mesh", meshWith("t1"));
     setTasks(facts, [...others, ended("t0"), task]);
     await files.idle();
     count.bytes = 0;

@@ -4,26 +4,24 @@
  *     assigned.json   this node's tasks, on the disk with a journal, written soon
  *     memory.json     the mesh, on the disk with a journal, written seldom, because it changes with each task of the cluster
  *     mesh.json       the mesh with its hidden and ready tasks, written soon, but in /run, so a boot removes it
- *     tasks.json      this node's tasks as versions up to 0.6.0 have left them. An ordinary file counts in place of
- *                     assigned.json, until the first write removes it. A link of that name does not count.
  *
  * Registry credentials are in none of them. The environment of tasks is, so the files are readable by root alone.
  */
 
-import { lstat, readFile, rm } from "node:fs/promises";
+import { readFile, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { defined, present } from "../../base/data/defined.ts";
 import { type JsonParts, objectParts, partsOf } from "../../base/data/json-parts.ts";
 import { type FileFormat, formatFields, readFormatted } from "../../base/disk/file-format.ts";
-import { replaceFile, syncEntries } from "../../base/disk/files.ts";
+import { replaceFile } from "../../base/disk/files.ts";
 import { JournaledFile } from "../../base/disk/journaled-file.ts";
 import { Reconciler } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Task, TaskStatus } from "../../shared/cluster/objects.ts";
-import { withoutQuotedSecret } from "../../shared/cluster/tasks/payload-template.ts";
 import type { Mesh } from "../../shared/mesh/mesh.ts";
 import type { EngineDescription } from "../engine/engine.ts";
 import type { FactReader, NodeFacts } from "./facts.ts";
+import { migratedMesh, migrateTasks } from "./file-migrations.ts";
 import type { EndpointOverride } from "./mesh/corrected-mesh.ts";
 import { meshOfStored, type StoredMesh, storedMeshParts } from "./stored-mesh.ts";
 
@@ -37,9 +35,9 @@ interface OwnTasks {
   readonly tasks: readonly Task[];
   /** By task ID. */
   readonly statuses: Readonly<Record<string, TaskStatus>>;
-  /** When tasks began to drain, by task ID, in milliseconds since 1970. Absent in files of earlier versions. */
+  /** When tasks began to drain, by task ID, in milliseconds since 1970. */
   readonly drainingSince?: Readonly<Record<string, number>>;
-  /** The Engine's description of this node. The files of all versions have it under this name. */
+  /** The Engine's description of this node. */
   readonly runtime?: EngineDescription;
 }
 
@@ -47,15 +45,13 @@ export interface AgentState extends OwnTasks {
   readonly mesh?: Mesh;
   /** Tasks of the mesh that this node knows or suspects to be gone. Without a manager, the mesh keeps them. */
   readonly hidden?: readonly string[];
-  /** Tasks that serve, although the mesh knows them as starting. Absent in files of earlier versions. */
+  /** Tasks that serve, although the mesh knows them as starting. */
   readonly ready?: readonly (readonly [taskID: string, override: EndpointOverride])[];
 }
 
 /** One file as it was read. */
 interface Kept extends Partial<Omit<AgentState, "mesh">> {
   readonly mesh?: StoredMesh;
-  /** Of two files with tasks or a mesh, the one with the higher number counts. Absent in files of 0.1.0. */
-  readonly sequence?: number;
 }
 
 export interface AgentFilesInit {
@@ -73,13 +69,9 @@ export class AgentFiles {
   readonly #init: AgentFilesInit;
   readonly #tasksFile: JournaledFile;
   readonly #meshFile: JournaledFile;
-  /** The path of tasks.json. */
-  readonly #oldTasksPath: string;
   readonly #tasks: KeptFile;
   readonly #meshOnDisk: KeptFile;
   readonly #mesh: KeptFile;
-  #sequence = 0;
-  #hasRemovedOldTasks = false;
 
   constructor(init: AgentFilesInit) {
     this.#init = init;
@@ -88,11 +80,11 @@ export class AgentFiles {
       new KeptFile({ path: filePath, pauseMs, log, write });
     this.#tasksFile = new JournaledFile(join(dirname(path), "assigned.json"));
     this.#meshFile = new JournaledFile(path);
-    this.#oldTasksPath = join(dirname(path), "tasks.json");
-    this.#tasks = kept(this.#tasksFile.path, 0, () => this.#writeTasks());
-    // With the lowest number, this file counts only if mesh.json is missing.
+    this.#tasks = kept(this.#tasksFile.path, 0, () =>
+      this.#tasksFile.write(partsOf({ ...this.#head(), ...ownTasksOf(facts.now) })),
+    );
     this.#meshOnDisk = kept(path, SELDOM_MS, () =>
-      this.#meshFile.write(withMesh(this.#head(0), facts.now.mesh)),
+      this.#meshFile.write(withMesh(this.#head(), facts.now.mesh)),
     );
     this.#mesh = kept(join(runDir, "mesh.json"), 0, () => {
       const { mesh } = facts.now;
@@ -106,45 +98,29 @@ export class AgentFiles {
     facts.watch(["announced"], () => this.#mesh.markDirty());
   }
 
-  /** The newest tasks and the newest mesh. Undefined if no file of this membership is readable. */
+  /** Undefined if no file of this membership is readable. */
   async read(): Promise<AgentState | undefined> {
-    const old = await lstat(this.#oldTasksPath).catch(() => undefined);
-    const isJournalNewest = old?.isSymbolicLink() ?? true;
-    const [all, tasks, mesh] = await Promise.all([
+    await migrateTasks(this.#tasksFile, this.#meshFile).catch((error: unknown) =>
+      this.#init.log.warn("the tasks of an earlier version cannot be stored", { error }),
+    );
+    const [own, onDisk, recent] = await Promise.all([
+      this.#read(this.#tasksFile),
       this.#read(this.#meshFile),
-      this.#read(isJournalNewest ? this.#tasksFile : plainFile(this.#oldTasksPath)),
       this.#read(plainFile(this.#mesh.path)),
     ]);
-    this.#sequence = Math.max(...[all, tasks, mesh].map((kept) => kept?.sequence ?? 0));
-    // Weft 0.1.0 has written this file last, and knows no other.
-    const isAlone = all !== undefined && all.sequence === undefined;
-    const newest = (other: Kept | undefined) =>
-      isAlone || (all?.sequence ?? 0) > (other?.sequence ?? 0) ? all : other;
-    const own = isJournalNewest && !isAlone ? (tasks ?? all) : newest(tasks);
-    if (own === undefined) return undefined;
-    const found = newest(mesh)?.mesh ?? all?.mesh;
+    if (own === undefined && onDisk === undefined) return undefined;
+    const mesh = recent?.mesh ?? onDisk?.mesh;
     return {
-      tasks: own.tasks ?? [],
-      statuses: own.statuses ?? {},
+      tasks: own?.tasks ?? [],
+      statuses: own?.statuses ?? {},
       ...defined({
-        runtime: own.runtime,
-        drainingSince: own.drainingSince,
-        hidden: mesh?.hidden,
-        ready: mesh?.ready,
-        mesh: found && meshOfStored(found),
+        runtime: own?.runtime,
+        drainingSince: own?.drainingSince,
+        hidden: recent?.hidden,
+        ready: recent?.ready,
+        mesh: mesh && meshOfStored(migratedMesh(mesh)),
       }),
     };
-  }
-
-  async #writeTasks(): Promise<void> {
-    const own = ownTasksOf(this.#init.facts.now);
-    await this.#tasksFile.write(partsOf({ ...this.#head(0), ...own }));
-    if (this.#hasRemovedOldTasks) return;
-    await rm(this.#oldTasksPath, { force: true });
-    await syncEntries(dirname(this.#oldTasksPath));
-    this.#hasRemovedOldTasks = true;
-    // An earlier version's memory.json has tasks, which would grow old there.
-    this.#meshOnDisk.markDirty();
   }
 
   #markMesh(): void {
@@ -168,7 +144,7 @@ export class AgentFiles {
     await this.idle();
     await Promise.all([
       ...[this.#tasksFile, this.#meshFile].map((file) => file.remove()),
-      ...[this.#mesh.path, this.#oldTasksPath].map((path) => rm(path, { force: true })),
+      rm(this.#mesh.path, { force: true }),
     ]);
   }
 
@@ -187,11 +163,12 @@ export class AgentFiles {
   }
 
   #textOf({ mesh, ...rest }: Partial<AgentState>): string {
-    return withMesh({ ...this.#head(++this.#sequence), ...rest }, mesh).join();
+    return withMesh({ ...this.#head(), ...rest }, mesh).join();
   }
 
-  #head(sequence: number): object {
-    return { ...formatFields(FORMAT), nodeID: this.#init.nodeID, sequence };
+  /** Without `sequence`, a daemon of 0.8.0 would look for its tasks in memory.json. */
+  #head(): object {
+    return { ...formatFields(FORMAT), nodeID: this.#init.nodeID, sequence: 0 };
   }
 }
 
@@ -251,13 +228,10 @@ class KeptFile {
 }
 
 function ownTasksOf({ assigned, tasks, last, engineDescription }: NodeFacts): OwnTasks {
-  const known = assigned.tasks.map(({ task }) => withoutQuotedSecret(task));
-  const statuses = known.flatMap((task) => {
-    const { id } = task;
+  const known = assigned.tasks.map(({ task }) => task);
+  const statuses = known.flatMap(({ id }) => {
     const status = tasks.get(id)?.status ?? last.statuses[id];
-    return status === undefined
-      ? []
-      : [[id, withoutQuotedSecret({ ...task, status }).status] as const];
+    return status === undefined ? [] : [[id, status] as const];
   });
   const drains = known.flatMap(({ id }) => {
     const since = tasks.get(id)?.drainingSince ?? last.drainingSince[id];

@@ -4,7 +4,7 @@
  */
 
 import { OPEN_GATE } from "../../shared/mesh/gate.ts";
-import { LINK, TASK_LINK_PREFIX } from "../../shared/mesh/kernel-names.ts";
+import { TASK_LINK_PREFIX } from "../../shared/mesh/kernel-names.ts";
 import { tunnelAddressOf } from "../../shared/mesh/mesh.ts";
 import {
   type DatapathComponents,
@@ -23,8 +23,6 @@ import { type MeshView, overlayLinkKey } from "./desired/mesh-view.ts";
 import type { InterfaceAddresses } from "./desired/publish-interfaces.ts";
 import type { EncryptedTunnels } from "./encryption/encrypted-tunnels.ts";
 import type { Forwarding } from "./firewalls/engine-firewall.ts";
-import { hostNetwork } from "./host/host-network.ts";
-import { decodeNetwork } from "./host/read-network.ts";
 import { removeOffload } from "./offload/offload.ts";
 import type { Drift } from "./plan/drifts.ts";
 import { plan, sizeOf } from "./plan/kernel-plan.ts";

@@ -1,4 +1,4 @@
-/** The texts are written out as 0.6.0 has them, so that a rewording fails here. */
+/** The texts are written out as stores have them, so that a rewording fails here. */
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import {
@@ -16,7 +16,6 @@ it("the stored errors of tasks keep their kinds", () => {
   assert.ok(isTaskError("awaitsHome", "waiting for the node with its volume: no suitable node"));
   assert.ok(isTaskError("localImage", "the pull failed, so the node's own image is used: timeout"));
   assert.ok(isTaskError("startFailed", "starting container failed: template: x"));
-  assert.ok(!isTaskError("oldTemplate", "starting container failed: template: x"));
   const unhealthy = "task: non-zero exit (1): dockerexec: unhealthy container";
   assert.ok(isUnhealthyExit(unhealthy) && !isPlainExit(1, unhealthy));
   assert.ok(isPlainExit(1, "task: non-zero exit (1)"));

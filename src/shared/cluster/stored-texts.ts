@@ -2,7 +2,6 @@
  * Finds a kind in Weft's own sentences. Stored objects and Docker's API have these texts without a kind,
  * so the texts must not change. Give a new message a field with its kind instead.
  */
-import type { NetworkProblemKind } from "./objects/node.ts";
 
 /** Messages in a node's status. */
 export const STATUS_MESSAGES = {
@@ -23,8 +22,6 @@ export const TASK_ERRORS = {
   awaitsHome: "waiting for the node with its volume",
   localImage: "the pull failed, so the node's own image is used: ",
   startFailed: "starting container failed: ",
-  /** Only 0.2.0 and 0.3.0 begin an error with Go's text. */
-  oldTemplate: "template: ",
 } as const;
 
 export function isTaskError(kind: keyof typeof TASK_ERRORS, err = ""): boolean {
@@ -101,13 +98,4 @@ export const PORT_REASONS = {
 export function portReasonKind(reason: string): keyof typeof PORT_REASONS | "other" {
   if (reason.startsWith("too many open files")) return "fileLimit";
   return reason.includes("in use") ? "conflict" : "other";
-}
-
-const TUNNEL_TEXTS =
-  /: no tunnel$|^an MTU black hole |^\d+\/udp is closed from |^what it sends to /;
-
-/** A store of 0.6.0 has network problems without their kinds. */
-export function oldNetworkProblemKind(text: string): NetworkProblemKind {
-  if (text.startsWith("the network loses packets ")) return "loss";
-  return TUNNEL_TEXTS.test(text) ? "tunnel" : "other";
 }

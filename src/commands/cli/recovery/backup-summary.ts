@@ -5,19 +5,18 @@ import { counted } from "../../../manager/causes/words.ts";
 
 export const OUTDATED_WARNING =
   "the manager could not reach most of the others, so the backup may lack the latest changes";
-const EARLIER_WARNING =
-  "Weft 0.2.0 made this backup, without counts and checksums. It may lack objects: compare the numbers with your cluster";
+const UNCOUNTED_WARNING =
+  "this backup has no counts and checksums. It may lack objects: compare the numbers with your cluster";
 
 /** One line for each fact. */
 export function summaryOf({ state, counts, isLocked, manifest }: CheckedBackup): string {
-  const time = manifest === undefined ? "" : ` at ${manifest.createdAt}`;
   const objects = Object.entries(counts).map(([kind, count]) => counted(count, kind));
   const lines = [
-    `made${time} by node ${state.nodeID}`,
+    `made at ${manifest.createdAt} by node ${state.nodeID}`,
     `content: ${objects.join(", ")}`,
     ...(isLocked ? ["encrypted: it needs the unlock key of that time"] : []),
-    ...(manifest === undefined ? [`warning: ${EARLIER_WARNING}`] : []),
-    ...(manifest?.isCurrent === false ? [`warning: ${OUTDATED_WARNING}`] : []),
+    ...(manifest.counts === undefined ? [`warning: ${UNCOUNTED_WARNING}`] : []),
+    ...(manifest.isCurrent ? [] : [`warning: ${OUTDATED_WARNING}`]),
   ];
   return lines.map((line) => `${plainText(line)}\n`).join("");
 }

@@ -94,7 +94,7 @@ async function check(file: string): Promise<number> {
   process.once("exit", () => rmSync(directory, { recursive: true, force: true, maxRetries: 3 }));
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.once(signal, () => process.exit(1));
   const backup = await unpackChecked(file, directory);
-  const result = backup.manifest === undefined ? "can be restored" : "is complete";
+  const result = backup.manifest.counts === undefined ? "can be restored" : "is complete";
   process.stdout.write(`${summaryOf(backup)}${file} ${result}\n`);
   return 0;
 }

@@ -44,14 +44,7 @@ const containerStatus = structOf<ContainerStatus>("swarm.ContainerStatus", {
 /** Fields that Docker's JSON does not have. */
 type ShownStatus = Omit<
   TaskStatus,
-  | "fullNetworks"
-  | "unhealthy"
-  | "renewed"
-  | "interrupted"
-  | "unchecked"
-  | "ipv6Ports"
-  | "ipv6PortsSCTP"
-  | "findings"
+  "fullNetworks" | "unhealthy" | "renewed" | "interrupted" | "unchecked" | "ipv6Ports" | "findings"
 >;
 
 const taskStatus = structOf<ShownStatus>("swarm.TaskStatus", {
@@ -79,7 +72,7 @@ export function encodeTask(task: Task, snapshot: Snapshot, err = task.status.err
     ...localNetworks.map(({ id, name }) => ({ network: { id, name }, addresses: [] })),
   ];
   const { unhealthy: _unhealthy, ...reported } = shownStatus(task, snapshot);
-  const { ipv6Ports: _ports, ipv6PortsSCTP: _sctpPorts, portStatus, ...others } = reported;
+  const { ipv6Ports: _ports, portStatus, ...others } = reported;
   // An ended task has no ports, although its status still names those that it had.
   const status = isTerminal(task.status.state) ? others : { ...others, ...defined({ portStatus }) };
   return {

@@ -68,16 +68,10 @@ function withoutRoom({ service, wanted }: Subject): readonly Cause[] {
 
 /** The warning stays until the next update, because the service does not run what was deployed. */
 function rolledBack({ service, slots }: Subject): Cause {
-  const earlier = slots
-    .flatMap(({ tasks }) => tasks)
-    .filter((task) => task.specVersion.index !== service.specVersion.index);
   const recorded = service.updateStatus?.failure;
-  // A status that 0.5.0 has stored names no failure.
-  const rejected =
-    recorded?.specVersion ??
-    earlier.reduce((newest, task) => Math.max(newest, task.specVersion.index), 0);
-  const culprit = earlier
-    .filter((task) => task.specVersion.index === rejected && hasFailed(task))
+  const culprit = slots
+    .flatMap(({ tasks }) => tasks)
+    .filter((task) => task.specVersion.index === recorded?.specVersion && hasFailed(task))
     .sort(byAge)
     .at(-1);
   const failure = culprit && failureOf(culprit);

@@ -59,7 +59,7 @@ export function unusedCopies({ snapshot, service }: Subject): readonly Cause[] {
   const hasWrites = (copy: Copy) => {
     const record = recordOn(copy.node, copy.volume);
     if (copy.claims.length === 0) return record?.writers.some((each) => each.service === name);
-    // A removed service may be this one under its earlier name. A scale-down before 0.7.0 has no record, and stays a remark.
+    // A removed service may be this one under its earlier name. A scale-down without a record stays a remark.
     return copy.claims.some(
       ({ service: writer, slot, isAdded }) =>
         (writer === name || isAllowed(copy)) &&

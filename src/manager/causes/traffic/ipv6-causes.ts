@@ -2,7 +2,6 @@
 import { isOfIPv6, isWithin } from "../../../base/net/ip-address.ts";
 import { isLinkName } from "../../../base/net/link-name.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
-import { portsOverIPv6 } from "../../../shared/cluster/objects.ts";
 import { portsText } from "../../../shared/cluster/ports/port-texts.ts";
 import { publishAccess } from "../../../shared/cluster/ports/publish-labels.ts";
 import { type Cause, cause } from "../cause.ts";
@@ -27,9 +26,7 @@ export function ipv6Causes({
     .filter(({ protocol, publishedPort, targetPort }) => {
       const boundTo = boundOf(publishedPort);
       if (!boundTo.some(isOfIPv6) || boundTo.some(hasProxyTarget)) return false;
-      return !running.some(({ status }) =>
-        portsOverIPv6(status).includes(`${protocol}/${targetPort}`),
-      );
+      return !running.some(({ status }) => status.ipv6Ports?.includes(`${protocol}/${targetPort}`));
     });
   if (ports.length === 0 || !running.some((task) => waitedMs(task, nowMs) > DISCOVERY_MS))
     return [];

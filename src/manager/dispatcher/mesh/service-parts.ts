@@ -5,12 +5,7 @@ import { withoutPrefixLength } from "../../../base/net/ip-address.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import { publishedPorts } from "../../../shared/cluster/networks/predefined-networks.ts";
 import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
-import {
-  type Node,
-  portsOverIPv6,
-  type Service,
-  type Task,
-} from "../../../shared/cluster/objects.ts";
+import { type Node, type Service, type Task } from "../../../shared/cluster/objects.ts";
 import { httpRoutesOf, portsTakenFromProxy } from "../../../shared/cluster/routes/http-labels.ts";
 import {
   haveSameTargets,
@@ -98,7 +93,7 @@ export function serviceParts(
         ...(balanced.balance && endpointBalance(balanced.balance, task)),
         ...(isIngress
           ? present({
-              ipv6Ports: portsOverIPv6(task.status),
+              ipv6Ports: task.status.ipv6Ports ?? [],
               portTargets: portTargetsOf(task, node, service, routed),
               ...otherTargetsOf(task, targets),
             })

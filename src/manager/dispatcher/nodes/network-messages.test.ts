@@ -200,7 +200,7 @@ test("a node speaks of itself and its own pairs only, and not of strangers", () 
   assert.deepEqual(reported, {});
 });
 
-test("a host's name changes no problem's kind, also if a leader of 0.6.0 has stored only the text", () => {
+test("a host's name changes no problem's kind", () => {
   const nodes = NODES.map((node, at) => ({ ...node, hostname: `tunnel${at}` }));
   const facts = { nodes, skews: new Map(), rivals: new Map(), dataPathPort: 4789 };
   const reported = {
@@ -213,8 +213,7 @@ test("a host's name changes no problem's kind, also if a leader of 0.6.0 has sto
       const reports = new Map([["id1", [{ kind, peer: "id2" }]]]);
       const problems = networkMessages({ ...facts, reports }).get("id1") ?? [];
       const stored = withNetworkProblems(makeNode(), problems);
-      for (const node of [stored, { ...stored, networkProblemKinds: {} }])
-        assert.equal(networkProblemsOf(node)[0]?.kind, expected, kind);
+      assert.equal(networkProblemsOf(stored)[0]?.kind, expected, kind);
     }
   }
 });

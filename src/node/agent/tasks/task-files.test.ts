@@ -1,15 +1,6 @@
 /** Secrets and configs as files of tasks, on a simulated node with a real directory. */
 import assert from "node:assert/strict";
-import {
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, test } from "node:test";
@@ -186,14 +177,6 @@ test("a secret in any other error is masked, and the error's own words stay", as
   await node.wait();
   assert.equal(node.reporter.lines.at(-1), 't1 rejected: no container for "***" and ***');
   assert.match(node.logged.join(""), /is repeated.*no container for/);
-  assert.doesNotMatch(outputs(), /hush/);
-});
-
-test("a template's error of an earlier version is not written to the agent's files", async () => {
-  const task = reading([secret("s1", "key")]);
-  const err = "template: expansion:1:9: range can't iterate over hush";
-  await node.assign({ ...task, status: { ...task.status, state: "rejected", err } });
-  assert.match(outputs(), /expansion:1:9: the reason is hidden/);
   assert.doesNotMatch(outputs(), /hush/);
 });
 

@@ -1,6 +1,5 @@
 /** Reads and writes a node's network problems together with their kinds. */
 import type { NetworkProblemKind, Node } from "../objects/node.ts";
-import { oldNetworkProblemKind } from "../stored-texts.ts";
 
 export interface NetworkProblem {
   readonly kind: NetworkProblemKind;
@@ -10,7 +9,7 @@ export interface NetworkProblem {
 export function networkProblemsOf(node: Node): readonly NetworkProblem[] {
   const { networkProblems = [], networkProblemKinds = {} } = node;
   return networkProblems.map((text) => ({
-    kind: networkProblemKinds[text] ?? oldNetworkProblemKind(text),
+    kind: networkProblemKinds[text] ?? "other",
     text,
   }));
 }

@@ -1,4 +1,4 @@
-/** The node records the writers of its volumes. One of 0.6.0 does not. */
+/** The node records the writers of its volumes. */
 export const COPY_RECORDS = "copy-records";
 
 /** The node continues a log behind the lines in a subscription's `after`. One of 0.8.0 knows only `since`. */

@@ -179,7 +179,7 @@ export interface Cluster extends ObjectMeta {
     /** In milliseconds since 1970. */
     readonly changedAt: number;
   };
-  /** The latest rebalancing. It is no object of its own kind, because managers of 0.2.0 could not read one. */
+  /** The latest rebalancing. */
   readonly rebalancing?: Rebalancing;
   /** The default of the label `weft.volumes`. It is `stay` until the operator has chosen. */
   readonly volumePolicy?: VolumePolicy;

@@ -105,7 +105,7 @@ export interface NodeCSIInfo {
 /** The node's own description, sent when its session begins and after each change. */
 export interface NodeDescription {
   readonly hostname: string;
-  /** The node's version of Weft. The dispatcher adds it from the node's hello. Managers before 0.3.0 do not. */
+  /** The node's version of Weft. The dispatcher adds it from the node's hello. */
   readonly version?: string;
   readonly platform: { readonly architecture: string; readonly os: string };
   readonly resources: Resources;
@@ -126,16 +126,15 @@ export interface NodeDescription {
    * addresses.
    */
   readonly publishDefault?: readonly string[];
-  /** The smallest MTU of the routes to the other nodes. Absent for Ethernet's 1500, and from earlier versions. */
+  /** The smallest MTU of the routes to the other nodes. Absent for Ethernet's 1500. */
   readonly uplinkMTU?: number;
   readonly tlsInfo?: TLSInfo;
-  /** Names from `NODE_FEATURES` of the node's version. Absent if it last connected with 0.2.0 or earlier. */
+  /** Names from `NODE_FEATURES` of the node's version. */
   readonly features?: readonly string[];
   /** The daemon runs with `--no-container-options`. */
   readonly forbidsContainerOptions?: true;
   /** By path, whether the host has a device that a service names. */
   readonly devices?: Readonly<Record<string, boolean>>;
-  /** Absent from nodes that last connected with 0.1.0. */
   readonly encryption?: NodeEncryption;
   /** Its CSI plugins for cluster volumes. */
   readonly csi?: readonly NodeCSIInfo[];
@@ -174,7 +173,7 @@ export interface NodeDescription {
   /** The Engine stops or restarts, so the node gets no new tasks. */
   readonly isEngineStopping?: true;
   readonly hostProblems?: readonly HostProblem[];
-  /** Separate from `hostProblems`, because managers of 0.4.0 cannot read a stored problem of an unknown kind. */
+  /** The host's routes that a network of the cluster hides. */
   readonly hiddenRoutes?: readonly HiddenRoute[];
   /** Rules of the mesh that the node's kernel refuses, one sentence each. */
   readonly kernelProblems?: readonly string[];
@@ -225,7 +224,7 @@ export interface VolumePlace {
   readonly isCopied?: true;
   /** The node does not list the copy. The record stays, because a disk may only be unmounted. */
   readonly isMissing?: true;
-  /** When the replica first and last ran on the copy. Leaders of 0.4.0 record neither. */
+  /** When the replica first and last ran on the copy. Absent if that is unknown. */
   readonly firstUse?: string;
   readonly lastUse?: string;
 }
@@ -281,7 +280,7 @@ export interface Node extends ObjectMeta {
   readonly portProblems?: readonly PortProblem[];
   /** The node's problems on the network. Written by the dispatcher, from the reports of all nodes. */
   readonly networkProblems?: readonly string[];
-  /** The kind of each of these texts. A store of 0.6.0 has only the texts, so they are the keys. */
+  /** The kind of each of these problems, by its text. */
   readonly networkProblemKinds?: Readonly<Record<string, NetworkProblemKind>>;
   /** The latest ones, the oldest first. Written by the dispatcher. */
   readonly silences?: readonly Silence[];

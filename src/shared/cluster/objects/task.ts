@@ -74,14 +74,7 @@ export interface TaskStatus {
    * IPv4.
    */
   readonly ipv6Ports?: readonly string[];
-  /** Only managers of 0.2.0 store SCTP ports apart from the others. */
-  readonly ipv6PortsSCTP?: readonly string[];
   readonly findings?: TaskFindings;
-}
-
-/** All target ports that answer over IPv6. */
-export function portsOverIPv6({ ipv6Ports = [], ipv6PortsSCTP = [] }: TaskStatus) {
-  return [...ipv6Ports, ...ipv6PortsSCTP];
 }
 
 export interface NetworkAttachment {
@@ -169,8 +162,8 @@ export interface Task extends ObjectMeta {
   /** From 1 in a replicated service. Absent in a global service, which has one task for each node. */
   readonly slot?: number;
   /**
-   * The revision in which the task was created. It gives the order of tasks even if clocks were changed. Absent in
-   * tasks of earlier versions.
+   * The revision in which the task was created. It gives the order of tasks even if clocks were changed. A task without
+   * it is ordered by its time.
    */
   readonly madeAt?: number;
   /** Written by the scheduler, and by the orchestrator for global services and for tasks that stay with their data. */

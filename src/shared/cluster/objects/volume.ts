@@ -118,7 +118,7 @@ export const publishStatus = struct("volume.PublishStatus", {
   state: required("State", textOf("volume.PublishState") as Codec<PublishState>, "pending-publish"),
   /** From the plugin, for the node. */
   publishContext: unlessEmpty("PublishContext", labels),
-  /** The plugin's own ID of the node, which is needed after the node's removal. Versions before 0.3.0 store none. */
+  /** The plugin's own ID of the node, which is needed after the node's removal. Set when the plugin has published the volume. */
   pluginNodeID: hidden<string>(),
 });
 export type PublishStatus = Decoded<typeof publishStatus>;

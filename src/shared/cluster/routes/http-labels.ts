@@ -37,7 +37,7 @@ export interface HttpRoute {
   readonly isDefault?: true;
   /** In lower-case ASCII, each once. In `*.example.com` the star stands for one part of a name. */
   readonly hosts: readonly string[];
-  /** As `/api`, which includes `/api/users` but not `/apis`. As `canonicalPath` writes it, except in a mesh that 0.3.0 has stored. Absent for all paths. */
+  /** As `/api`, which includes `/api/users` but not `/apis`. As `canonicalPath` writes it. Absent for all paths. */
   readonly path?: string;
   /** The tasks' port. Absent for a redirect. */
   readonly port?: number;

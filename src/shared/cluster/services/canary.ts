@@ -20,7 +20,7 @@ export interface CanaryWait {
   readonly stableVersion: Version;
 }
 
-/** Undefined for other services. A store that 0.2.0 has written last may have the `canary` of an earlier update. */
+/** Undefined for other services. A `canary` counts only for its own version of the spec. */
 export function canaryWaitOf(service: Service): CanaryWait | undefined {
   const { canary, specVersion, previousSpec, updateStatus } = service;
   if (canary === undefined || canary.specVersion.index !== specVersion.index) return undefined;

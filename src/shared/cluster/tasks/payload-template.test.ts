@@ -2,10 +2,9 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import fc from "fast-check";
 import { messageOf } from "../../../base/errors.ts";
-import type { SecretID } from "../../../base/ids.ts";
 import { randomTemplate } from "../go-template/testing/random-template.ts";
 import { makeTask, makeTaskSpec } from "../testing/factories.ts";
-import { checkPayloadTemplate, expandPayload, withoutQuotedSecret } from "./payload-template.ts";
+import { checkPayloadTemplate, expandPayload } from "./payload-template.ts";
 
 const node = {
   nodeID: "node-1",
@@ -120,23 +119,5 @@ it("an error of a template that is itself a secret has only the place", () => {
   ] as const) {
     const expected = `failed to expand templated secret conf: template: expansion:${place}: ${hidden}`;
     assert.equal(errorOf(text, "", "secret"), expected);
-  }
-});
-
-it("an error of an earlier version keeps only its place, if its task has secrets", () => {
-  const secrets = [{ secretID: "s1" as SecretID, secretName: "key" }];
-  const spec = makeTaskSpec({ containerSpec: { image: "nginx", secrets } });
-  const failed = (err = "") => ({ ...task, spec, status: { ...task.status, err } });
-  const earlier = failed(
-    `template: expansion:1:9: executing "expansion" at <.>: range can't iterate over hush`,
-  );
-  const masked = withoutQuotedSecret(earlier);
-  assert.match(
-    masked.status.err ?? "",
-    /^template: expansion:1:9: the reason is hidden[a-z, ]+secret$/,
-  );
-  const present = failed(errorOf('{{range secret "key"}}{{end}}', "hush"));
-  for (const kept of [masked, present, { ...earlier, spec: task.spec }]) {
-    assert.equal(withoutQuotedSecret(kept), kept);
   }
 });

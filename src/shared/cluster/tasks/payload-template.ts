@@ -5,7 +5,6 @@ import { formatValue } from "../go-template/format.ts";
 import type { Functions } from "../go-template/functions.ts";
 import { quoting, TemplateError } from "../go-template/values.ts";
 import type { Task } from "../objects.ts";
-import { isTaskError } from "../stored-texts.ts";
 import { expandTemplates, fillIn, type TemplateNode, templateData } from "./template.ts";
 
 /** The text of a secret or config that the task reads under this file name; undefined when it reads none. */
@@ -54,19 +53,8 @@ export function expandPayload({ kind, name, data }: PayloadTemplate, reader: Rea
   }
 }
 
-/**
- * The task without a template's error of 0.2.0 or 0.3.0, which may quote a secret.
- * Any other task is returned as it is.
- */
-export function withoutQuotedSecret(task: Task): Task {
-  const { status, spec } = task;
-  if (status.err === undefined || !isTaskError("oldTemplate", status.err)) return task;
-  const err = spec.containerSpec.secrets?.length ? placeOnly(status.err) : status.err;
-  return err === status.err ? task : { ...task, status: { ...status, err } };
-}
-
 /** Keeps the line and the column. */
-function placeOnly(message: string): string {
+export function placeOnly(message: string): string {
   const place = /^template: expansion(?::\d+){1,2}/.exec(message)?.[0] ?? "template: expansion";
   return `${place}: the reason is hidden, because it may quote a secret`;
 }

@@ -51,7 +51,7 @@ const DETAIL_LENGTH_MAX = 256;
 const WORD_LENGTH_MAX = 128;
 
 /** Without the fields that only managers set. */
-type ReportedStatus = Omit<TaskStatus, "fullNetworks" | "ipv6PortsSCTP">;
+type ReportedStatus = Omit<TaskStatus, "fullNetworks">;
 
 export function encodeStatus({ taskID, status }: TaskStatusUpdate): TaskStatusReport {
   const {
