@@ -7,6 +7,7 @@ import { createLogger, silentLogger } from "../base/logger.ts";
 import { pacedClock } from "../base/testing/paced-clock.ts";
 import { openClusterCA } from "../manager/ca/cluster-ca.ts";
 import { openStore } from "../manager/store/open-store.ts";
+import type { Snapshot } from "../manager/store/store.ts";
 import { AgentFiles } from "../node/agent/agent-files.ts";
 import { readCopyFile, writeCopyFile } from "../node/agent/copy-file.ts";
 import { FactTable } from "../node/agent/facts.ts";
@@ -18,6 +19,7 @@ import { certificatesDirectory } from "../shared/certificates/join.ts";
 import { NodeCertificates } from "../shared/certificates/node-certificates.ts";
 import { encodeRecord } from "../shared/cluster/volumes/record-format.ts";
 import { SavedStateFile } from "./life/saved-state.ts";
+import { restoreBackup } from "./recovery/restore.ts";
 
 /** One directory for each commit that wrote other formats (docs/internals/hacking.md). */
 const RECORDED = new URL("recorded/", import.meta.url).pathname;
@@ -30,6 +32,8 @@ const WITH_ROUTE_AND_VOLUME = {
 };
 const CONTENTS = {
   "39ba123": { names: ONE_OF_EACH, tasks: 2, ports: [8080] },
+  "6144e7a": { names: ONE_OF_EACH, tasks: 2, ports: [8080] },
+  "2c57c053": { names: ONE_OF_EACH, tasks: 2, ports: [8080] },
   "035c9e99": WITH_ROUTE_AND_VOLUME,
   b64dbb66: WITH_ROUTE_AND_VOLUME,
   "36c1e93e": WITH_ROUTE_AND_VOLUME,
@@ -51,10 +55,7 @@ for (const [commit, expected] of Object.entries(CONTENTS)) {
 
     const store = await openStore({ dataDir, clock: pacedClock, log });
     const view = store.view();
-    const names = (["service", "secret", "config", "network"] as const).flatMap((kind) =>
-      view.list(kind).map(({ spec }) => spec.name),
-    );
-    assert.deepEqual(names.sort(), expected.names.toSorted());
+    assert.deepEqual(namesIn(view).sort(), expected.names.toSorted());
     const running = view.list("task").filter(({ status }) => status.state === "running");
     assert.equal(running.length, expected.tasks);
     assert.equal(view.list("node").length, 2);
@@ -87,6 +88,28 @@ for (const [commit, expected] of Object.entries(CONTENTS)) {
     const settings = await new SettingsMemo(join(dataDir, "datapath.json")).found();
     assert.ok(settings.size > 0);
     assert.deepEqual(logged, []);
+  });
+}
+
+// Version 0.1.0 makes no backups.
+for (const commit of Object.keys(CONTENTS).slice(1)) {
+  test(`a backup of ${commit} is restored whole`, async (t) => {
+    const dataDir = mkdtempSync(join(tmpdir(), "weft-restored-"));
+    t.after(() => rmSync(dataDir, { recursive: true }));
+    const init = { dataDir, clock: pacedClock, log: silentLogger };
+    const file = join(RECORDED, "backups", `${commit}.backup`);
+    const { manifest, madeAt } = await restoreBackup({ ...init, file });
+    assert.equal(manifest.counts === undefined, commit === "6144e7a");
+    assert.ok(madeAt > Date.UTC(2026, 0));
+
+    const store = await openStore(init);
+    const view = store.view();
+    assert.ok(openClusterCA(store).certificate.includes("BEGIN CERTIFICATE"));
+    await store.close();
+    for (const name of ONE_OF_EACH) assert.ok(namesIn(view).includes(name), name);
+    const [web] = view.list("service").filter(({ spec }) => spec.name === "web");
+    assert.equal(web?.endpoint?.ports[0]?.publishedPort, 8080);
+    assert.equal(view.list("task").filter(({ serviceID }) => serviceID === web.id).length, 2);
   });
 }
 
@@ -143,6 +166,12 @@ test("a worker's records of 0.8.0 are read whole, and written so that 0.8.0 read
   await writeCopyFile(path, file);
   assert.deepEqual(stored(), recorded);
 });
+
+function namesIn(view: Snapshot): string[] {
+  return (["service", "secret", "config", "network"] as const).flatMap((kind) =>
+    view.list(kind).map(({ spec }) => spec.name),
+  );
+}
 
 function copied(t: TestContext, commit: string): string {
   const directory = mkdtempSync(join(tmpdir(), "weft-recorded-"));

@@ -1,6 +1,6 @@
 /**
- * Records the files of a manager and a worker's records of its volumes, for recorded-files.test.ts. Run it when a format
- * changes, with the commit that wrote it: `node src/daemon/recorded/record.ts COMMIT`, as root.
+ * Records a manager's files and backup, and a worker's records of its volumes, for recorded-files.test.ts. Run it when a
+ * format changes, with the commit that wrote it: `node src/daemon/recorded/record.ts COMMIT`, as root.
  */
 import { cp, mkdir, rm } from "node:fs/promises";
 import { basename, join } from "node:path";
@@ -14,6 +14,7 @@ import { Lab } from "../../lab/lab.ts";
 
 const STATE = ["store", "certificates", "node.json", "agent", "keeper"];
 const RUNNING = ["/run/weft/gossip-keys.json", "/run/weft/datapath.json"];
+const BACKUP = "/run/cluster.backup";
 const BOUND = "/var/lib/files";
 
 const [commit = "HEAD"] = process.argv.slice(2);
@@ -38,6 +39,8 @@ await swarm.create("db", ...mounts, "--constraint=node.role==worker", "nginx");
 await swarm.meshApplied();
 const { manager } = swarm;
 await manager.execOk([version.program, "volume", "policy", "stay"]);
+await manager.execOk([version.program, "backup", BACKUP]);
+await cp(manager.path(BACKUP), new URL(`backups/${commit}.backup`, import.meta.url));
 await manager.stopDaemon();
 await rm(target, { recursive: true, force: true });
 await mkdir(target, { recursive: true });

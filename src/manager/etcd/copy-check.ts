@@ -21,7 +21,7 @@ export interface CopyCheckInit {
   readonly store: Store;
   /** The other managers that are reachable. */
   readonly others: () => readonly string[];
-  /** Calls `digest` on another manager. Rejects if its version of Weft does not know the call. */
+  /** Calls `digest` on another manager. */
   readonly ask: (nodeID: string, revision: Revision) => Promise<StoreDigest>;
   /** Reads etcd's present objects. */
   readonly readDigest: () => Promise<StoreDigest>;

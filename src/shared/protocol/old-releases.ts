@@ -29,7 +29,7 @@ export const OLD_HOST = {
 
 /**
  * Throws for the version of an old keeper. The keeper outlives its daemon, as the kernel's rules and the proxy do. So it
- * tells which release has made those.
+ * shows which release has made those.
  */
 export function refuseOldHost(keeperVersion: string): void {
   if (isOldRelease(keeperVersion)) throw new ConflictError(`${OLD_HOST.problem}: ${OLD_HOST.fix}`);

@@ -63,7 +63,7 @@ export async function removeNode(cluster: SimulatedCluster, id: string): Promise
   await cluster.settle();
 }
 
-/** Nodes report these volumes. Until then they report none, as those of 0.3.0. */
+/** Nodes report these volumes. Until then they report none. */
 export async function listVolumes(
   cluster: SimulatedCluster,
   byNode: Readonly<Record<string, readonly string[]>>,

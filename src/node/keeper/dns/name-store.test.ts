@@ -55,7 +55,7 @@ test("a changed name is written without the others, and the next keeper of eithe
   assert.deepEqual(next.get(SET)?.find("web7")?.addresses, ["10.0.2.7"]);
 });
 
-test("an entry of 0.6.0 that asks for a wait is read without it", () => {
+test("a stored entry of 0.6.0 that asks for a wait is read without it", () => {
   const entries = [{ names: ["db"], delayed: true, members: ["10.0.1.5"] }];
   const frame = { set: SET, suffix: "net", subnets: [], revision: "1", remove: [] };
   const { put } = decodeNameSetChange({ ...frame, put: [{ id: "db", entries }] });
