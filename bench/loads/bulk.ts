@@ -1,14 +1,21 @@
-/**
- * Bulk TCP with iperf3: one stream, in both directions. The congestion control is the kernel's default. Others, such as BBR,
- * make pauses that depend on the first packets' timing.
- */
+/** Bulk TCP with iperf3: one stream, in both directions. */
 import { LabError } from "../../src/lab/errors.ts";
 import type { Place } from "../../src/lab/place.ts";
 import { withCPUTime } from "../cpu.ts";
 import type { Load, Run, Target } from "./load.ts";
 
 const RUN_S = 1;
-const CONGESTION = "cubic";
+
+/**
+ * Makes all later TCP sockets of a place send without pacing, whose timers would be measured instead of the path.
+ * Reno is the only such algorithm that every kernel allows as the default of a namespace.
+ * The option `--congestion` comes too late, because a connection that has begun with BBR keeps its pacing.
+ */
+export async function sendUnpaced(place: Place): Promise<void> {
+  const setting = "net.ipv4.tcp_congestion_control=reno";
+  const { code, stderr } = await place.exec(["sysctl", "-qw", setting]);
+  if (code !== 0) throw new LabError(`sysctl on ${place.name}: ${stderr}`);
+}
 
 export const BULK_LOADS: readonly Load[] = [
   bulkLoad("bulk-up", "TCP, one stream to the task", []),
@@ -31,7 +38,7 @@ async function runIperf(client: Place, target: Target, flags: readonly string[])
   const argv = [
     ...["iperf3", "--client", target.address, "--port", `${target.port}`],
     ...["--time", `${RUN_S}`, "--json", "--connect-timeout", "2000"],
-    ...["--congestion", CONGESTION, ...flags],
+    ...flags,
   ];
   const { value, busyS } = await withCPUTime(() => client.exec(argv));
   const { bytes, bitsPerS } = decode(value.stdout);

@@ -2,6 +2,7 @@
 import type { Host } from "../../src/lab/host.ts";
 import { Lab } from "../../src/lab/lab.ts";
 import type { Machine } from "../../src/lab/machine.ts";
+import { sendUnpaced } from "../loads/bulk.ts";
 import type { Progress } from "../progress.ts";
 import { haproxyPath, iptablesPath, nginxStreamPath } from "./alternatives.ts";
 import { type LoadResult, measureLoads } from "./measure.ts";
@@ -27,7 +28,8 @@ export async function benchPaths(
   progress.part("Paths: four hosts, a client for each path");
   const rounds = options.isQuick ? ROUNDS_QUICK : ROUNDS;
   await using lab = await Lab.create({ hosts: 4, clients: PATHS, images: ["busybox"] });
-  await Promise.all([...lab.clients, ...lab.hosts].map(manyConnections));
+  const machines = [...lab.clients, ...lab.hosts];
+  await Promise.all([...machines.map(manyConnections), ...machines.map(sendUnpaced)]);
   progress.step("forming a cluster, starting the alternatives");
   const paths = await makePaths(lab);
   const loads = await measureLoads(paths, rounds, progress);

@@ -6,6 +6,7 @@ import { writeFileSync } from "node:fs";
 import type { Host } from "../../src/lab/host.ts";
 import type { Place } from "../../src/lab/place.ts";
 import { until } from "../../src/lab/until.ts";
+import { sendUnpaced } from "../loads/bulk.ts";
 import type { Served } from "../loads/load.ts";
 
 /** The ports that the programs listen on, inside the task. */
@@ -30,6 +31,7 @@ http {
 
 /** Starts all servers in the task's network. Resolves when they listen. */
 export async function startServers(host: Host, task: Place): Promise<void> {
+  await sendUnpaced(task);
   writeFileSync(host.path(CONFIG_PATH), NGINX_CONFIG);
   await task.spawn(["nginx", "-c", CONFIG_PATH], { name: "bench-nginx" });
   await task.spawn(["iperf3", "--server", "--port", `${SERVED_PORTS.bulk}`], { name: "iperf3" });
