@@ -31,15 +31,23 @@ export type HandoverCall =
       readonly address: string;
       readonly cidr: string;
       readonly holder: number | undefined;
+      /** The new holder stays silent, so the release ends at the product's time limits. */
+      readonly isUnanswered: boolean;
     }
   | { readonly step: "delay-resets"; readonly address: string }
   | { readonly step: "reset" };
 
-/** In an emulator, one node's waits for another one grow like the lab's other limits. */
+/**
+ * An old holder waits some seconds for a handover's next step, and then flows break. Tests work between these steps, at the
+ * speed of the machine. So each wait lasts this much longer. old-holder.test.ts tests the limit itself.
+ */
+const GRACE_MS = 60_000;
+let graceMs = GRACE_MS;
+
 const PATIENT_CLOCK: Clock = {
   ...systemClock,
   timer: (name, delayMs, callback) =>
-    systemClock.timer(name, name === "within" ? delayMs * PATIENCE : delayMs, callback),
+    systemClock.timer(name, name === "within" ? (delayMs + graceMs) * PATIENCE : delayMs, callback),
 };
 
 let handover: HostHandover | undefined;
@@ -84,6 +92,7 @@ export async function perform(
       else held.reject(new Error(call.failure));
       return requests === "late" ? undefined : await taking;
     case "release":
+      if (call.isUnanswered) graceMs = 0;
       await handover?.release(
         call.address,
         async () => {
@@ -91,6 +100,7 @@ export async function perform(
         },
         call.holder,
       );
+      graceMs = GRACE_MS;
       released.resolve();
       return requests === "late" ? await taking : undefined;
     case "delay-resets":

@@ -100,7 +100,7 @@ export class Moves {
       const move = { address, from: from.node.index, isPlanned: true };
       await to.handover({ step: "take", move });
       await this.hold(to, address);
-      await Promise.all([release(from, address, to), pause(delayMs)]);
+      await Promise.all([release(from, address, to, { isUnanswered: true }), pause(delayMs)]);
       await to.handover({ step: "held" });
     }
   }
@@ -180,12 +180,18 @@ async function add(host: Host, address: string): Promise<void> {
   await host.run("ip", "address", "add", cidrOf(address), "dev", "eth0", ...traits);
 }
 
-function release(host: Host, address: string, holder?: Host): Promise<void> {
+function release(
+  host: Host,
+  address: string,
+  holder?: Host,
+  { isUnanswered = false } = {},
+): Promise<void> {
   return host.handover({
     step: "release",
     address,
     cidr: cidrOf(address),
     holder: holder?.node.index,
+    isUnanswered,
   });
 }
 
