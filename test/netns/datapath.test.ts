@@ -8,6 +8,7 @@ import { bucketOf, ownerOf } from "../../src/node/datapath/desired/sticky-bucket
 import { ipv6Of } from "../../src/shared/mesh/ipv6.ts";
 import { chooseTasks } from "../../src/shared/mesh/task-choice.ts";
 import { kernelContract, TASKS } from "../sim/cluster/edges/kernel-contract.ts";
+import { assertSpread, drawsToReach } from "../support/random-spread.ts";
 import {
   CLIENT,
   CONTAINER_PORT,
@@ -234,16 +235,15 @@ describe("a published port", { skip: whyNot() }, () => {
   });
 
   it("spreads connections over all live tasks, through any one node", async () => {
+    const third = { share: 1 / 3, min: 16, max: 84 };
+    const spread = Object.fromEntries(
+      ["a1", "b2", "c3"].map((task) => [`${task} ${CLIENT}`, third]),
+    );
     for (const address of [H1, H2, H3]) {
-      const counts = new Map<string, number>();
-      for (let asked = 0; asked < 150; asked++) {
-        const answer = await place("client").ask({ protocol: "tcp", address, port: BY_ALL });
-        counts.set(answer, (counts.get(answer) ?? 0) + 1);
-      }
-      const seen = ["a1", "b2", "c3"].map((task) => counts.get(`${task} ${CLIENT}`) ?? 0);
-      // Binomial(150, 1/3): six standard deviations are 34.6.
-      for (const count of seen) assert(count > 15 && count < 85, seen.join(", "));
-      assert.equal(counts.size, 3);
+      const answers: string[] = [];
+      while (answers.length < 150)
+        answers.push(await place("client").ask({ protocol: "tcp", address, port: BY_ALL }));
+      assertSpread(answers, spread, `the answers at ${address}`);
     }
   });
 
@@ -266,8 +266,8 @@ describe("a published port", { skip: whyNot() }, () => {
       async connect(host, port, deadlineMs) {
         const ask = { protocol: "tcp", address: lab.host(host).address, port, deadlineMs } as const;
         const fates: string[] = [];
-        // 45 connections miss one of three tasks once in 28 million times.
-        while (fates.length < 45) {
+        // The contract has three live tasks at most.
+        while (fates.length < drawsToReach(3)) {
           const answer = await place("client").ask(ask);
           if (answer === "ECONNREFUSED") return [...fates, "refused"];
           if (answer === "no answer") return [...fates, "waits"];

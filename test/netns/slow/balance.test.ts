@@ -4,6 +4,7 @@ import { after, before, describe, it } from "node:test";
 import { bucketOf, ownerOf } from "../../../src/node/datapath/desired/sticky-buckets.ts";
 import { chooseTasks } from "../../../src/shared/mesh/task-choice.ts";
 import { TASKS } from "../../sim/cluster/edges/kernel-contract.ts";
+import { assertSpread } from "../../support/random-spread.ts";
 import type { Ask } from "../datapath/agent.ts";
 import { CLIENT, inNamespace, LAN, Lab, lan6, type Place, whyNot } from "../datapath/lab.ts";
 import { Mesh } from "../datapath/mesh.ts";
@@ -13,39 +14,43 @@ const PORT = 8080;
 const PROTOCOLS = ["tcp", "udp"] as const;
 const CLIENTS = Array.from({ length: 24 }, (_, index) => `${LAN}.${201 + index}`);
 const FAMILIES = [(address: string) => address, lan6];
-/** With a share of 20%, a count outside these bounds has a chance below 1 in 10^8. */
+
 const CANARY = { percent: 20, of: 400, min: 35, max: 130 };
 
 /** A UDP request from a port that was used before would continue that flow. The lab reserves 6,000 ports. */
 let [lastPort, lastSticky] = [40_100, 40_000];
 
-/** The tasks that answer these many requests, with the number of answers of each. */
-async function countAnswers(place: Place, ask: Ask, times: number): Promise<Map<string, number>> {
-  const counts = new Map<string, number>();
-  for (let sent = 0; sent < times; sent++) {
-    const [task = ""] = (
-      await place.ask({ ...ask, ...(ask.protocol === "udp" && { from: ++lastPort }) })
-    ).split(" ");
-    counts.set(task, (counts.get(task) ?? 0) + 1);
+/** The task that answers each of so many requests. */
+async function tasksOf(place: Place, ask: Ask, times: number): Promise<readonly string[]> {
+  const tasks: string[] = [];
+  while (tasks.length < times) {
+    const answer = await place.ask({ ...ask, ...(ask.protocol === "udp" && { from: ++lastPort }) });
+    tasks.push(answer.split(" ")[0] ?? "");
   }
-  return counts;
+  return tasks;
 }
 
-async function tasksOf(place: Place, ask: Ask): Promise<string> {
-  return [...(await countAnswers(place, ask, 40)).keys()].sort().join(" ");
+async function assertTasks(place: Place, ask: Ask, expected: readonly string[]): Promise<void> {
+  assertSpread(await tasksOf(place, ask, 40), expected, JSON.stringify(ask));
 }
 
-async function assertCanaryShare(place: Place, ask: Ask, canary: string): Promise<void> {
-  const counts = await countAnswers(place, ask, CANARY.of);
-  const count = counts.get(canary) ?? 0;
-  assert.ok(count >= CANARY.min && count <= CANARY.max, JSON.stringify([ask, ...counts]));
-  assert.equal(counts.size, 3);
+async function assertCanaryShare(
+  place: Place,
+  ask: Ask,
+  canary: string,
+  stable: readonly string[],
+): Promise<void> {
+  const { percent, of, min, max } = CANARY;
+  const share = percent / 100;
+  const others = stable.map((task) => [task, { share: (1 - share) / stable.length }] as const);
+  const spread = { [canary]: { share, min, max }, ...Object.fromEntries(others) };
+  assertSpread(await tasksOf(place, ask, of), spread, JSON.stringify(ask));
 }
 
 /** The sticky client's task among these, whose slots are their places in the list. */
-function taskOf(client: string, tasks: readonly string[]): string | undefined {
+function taskOf(client: string, tasks: readonly string[]): string {
   const live = tasks.map((taskID, at) => ({ taskID, slot: at + 1, nodeIndex: 1 }));
-  return tasks[ownerOf(chooseTasks({ sticky: true }, live, 1), bucketOf(client))];
+  return tasks[ownerOf(chooseTasks({ sticky: true }, live, 1), bucketOf(client))] ?? "";
 }
 
 describe("a balanced published port", { skip: whyNot() }, () => {
@@ -93,15 +98,13 @@ describe("a balanced published port", { skip: whyNot() }, () => {
 
   it("uses a node's own task, and all others while that one drains", async () => {
     for (const [own, expected] of [
-      ["b2", "b2"],
-      ["b2:draining", "a1 c3"],
+      ["b2", ["b2"]],
+      ["b2:draining", ["a1", "c3"]],
     ] as const) {
       mesh.publish(PORT, ["a1", own, "c3"]);
       mesh.balance(PORT, { prefer: "node" });
       await mesh.apply();
-      await eachKind(lab.host("h2").address, async (ask) =>
-        assert.equal(await tasksOf(client, ask), expected),
-      );
+      await eachKind(lab.host("h2").address, (ask) => assertTasks(client, ask, expected));
     }
   });
 
@@ -123,7 +126,7 @@ describe("a balanced published port", { skip: whyNot() }, () => {
     mesh.publish(PORT, ["a1", "x1", "b2"]);
     mesh.balance(PORT, { prefer: "node.labels.zone", zones: [[1, 3], [2]] });
     await mesh.apply();
-    await eachKind(address, async (ask) => assert.equal(await tasksOf(client, ask), "a1 x1"));
+    await eachKind(address, (ask) => assertTasks(client, ask, ["a1", "x1"]));
     assert.match(String(await client.call({ call: "say", name: "far" })), /^b2 /);
   });
 
@@ -131,7 +134,9 @@ describe("a balanced published port", { skip: whyNot() }, () => {
     mesh.publish(PORT, ["a1", "b2", "c3"]);
     mesh.balance(PORT, { canaryPercent: CANARY.percent }, "b2");
     await mesh.apply();
-    await eachKind(lab.host("h1").address, (ask) => assertCanaryShare(client, ask, "b2"));
+    await eachKind(lab.host("h1").address, (ask) =>
+      assertCanaryShare(client, ask, "b2", ["a1", "c3"]),
+    );
   });
 
   it("leads a sticky client to its slot through every node, also after scaling", async () => {
@@ -237,14 +242,14 @@ describe("a balanced virtual IP", { skip: whyNot() }, () => {
     overlays.serve(VNI, VIRTUAL_IPS, ...SERVERS);
     overlays.balance({ prefer: "node" });
     await overlays.apply();
-    for (const ask of KINDS) assert.equal(await tasksOf(place, ask), "a1");
+    for (const ask of KINDS) await assertTasks(place, ask, ["a1"]);
     assert.match(String(await place.call({ call: "say", name: "far" })), /^b2 /);
   });
 
   it("gives a canary its share", async () => {
     overlays.balance({ canaryPercent: CANARY.percent }, "c2");
     await overlays.apply();
-    for (const ask of KINDS) await assertCanaryShare(overlays.place("q1"), ask, "c2");
+    for (const ask of KINDS) await assertCanaryShare(overlays.place("q1"), ask, "c2", ["a1", "b2"]);
   });
 
   it("leads each container of a sticky service to its slot", async () => {
@@ -254,7 +259,7 @@ describe("a balanced virtual IP", { skip: whyNot() }, () => {
     assert.doesNotMatch(rules, /canary/);
     for (const name of CONTAINERS) {
       for (const ask of KINDS)
-        assert.equal(await tasksOf(overlays.place(name), ask), taskOf(addressOf(name), SERVERS));
+        await assertTasks(overlays.place(name), ask, [taskOf(addressOf(name), SERVERS)]);
     }
     assert.ok(new Set(CONTAINERS.map((name) => taskOf(addressOf(name), SERVERS))).size > 1);
   });

@@ -6,7 +6,7 @@ import { PATIENCE } from "../../../src/lab/patience.ts";
 import { until } from "../../../src/lab/until.ts";
 import { FORGET_MS } from "../../../src/node/floating/flows/old-holder.ts";
 import type { FlowReport } from "../../support/kept/client.ts";
-import { FLOW_KINDS, type FlowKind } from "../../support/kept/flows.ts";
+import { FLOW_KINDS, type FlowInit, type FlowKind } from "../../support/kept/flows.ts";
 import {
   type AddressPair,
   broken,
@@ -14,6 +14,7 @@ import {
   type KeptClients,
 } from "../../support/kept/kept-clients.ts";
 import { noFastPath } from "../../support/kernel-release.ts";
+import { assertSpread } from "../../support/random-spread.ts";
 import { CLIENT, type Host, whyNot } from "../datapath/lab.ts";
 import { ownPorts } from "../datapath/own-ports.ts";
 import { FloatingLab, PORT } from "../floating/floating-lab.ts";
@@ -296,7 +297,7 @@ for (const hook of ["newest", "none"] as const) {
 
     it("answers the UDP flows at a dead holder's own address when it returns", async () => {
       const [from, to, third] = hosts;
-      await clients.open(flowsTo([from.node.underlayAddress], PORT, 30, ["datagrams"]));
+      await openWithSome("remote", from, flowsTo([from.address], PORT, 30, ["datagrams"]));
       hosts = [to, third, from];
       await moves.failOver(from, to);
       await moves.reconnect(from);
@@ -320,7 +321,7 @@ for (const hook of ["newest", "none"] as const) {
         for (const host of hosts) await host.run("sh", "-c", FORGET_UDP);
         await move(1);
         const tasks = (await clients.open(flows)).map(({ task }) => task);
-        assert.deepEqual(new Set(tasks), new Set(Object.values(TASK_OF)));
+        assertSpread(tasks, Object.values(TASK_OF));
       });
 
     // This test takes most of a minute, so it runs only with flow offload.
@@ -338,7 +339,7 @@ for (const hook of ["newest", "none"] as const) {
 
     it("resets the TCP connections at a dead holder's own address when it returns", async () => {
       const [from, to, third] = hosts;
-      await clients.open(fromPorts(own.clientPort(60), from.address, 60));
+      await openWithSome("remote", from, fromPorts(own.clientPort(60), from.address, 60));
       hosts = [to, third, from];
       await moves.failOver(from, to);
       await moves.reconnect(from);
@@ -351,7 +352,7 @@ for (const hook of ["newest", "none"] as const) {
       const first = own.clientPort(60);
       await clients.open(fromPorts(first, addresses[0], 60));
       await clients.close();
-      await clients.open(fromPorts(first, from.address, 60));
+      await openWithSome("remote", from, fromPorts(first, from.address, 60));
       hosts = [to, third, from];
       await moves.failOver(from, to);
       await moves.reconnect(from);
@@ -372,7 +373,7 @@ for (const hook of ["newest", "none"] as const) {
       await move(1);
       await clients.close();
       const [, from] = hosts;
-      await clients.open(fromPorts(own.clientPort(60), from.address, 60));
+      await openWithSome("local", from, fromPorts(own.clientPort(60), from.address, 60));
       const others = hosts.filter((host) => host !== from).map(({ name }) => TASK_OF[name]);
       await floating.endTask(TASK_OF[from.name], moves);
       const reports = await clients.check(others);
@@ -442,6 +443,21 @@ for (const hook of ["newest", "none"] as const) {
         const reports = await clients.open(flowsTo(addresses, PORT, 3, kinds));
         for (const { kind, task, address } of reports) seen.add(`${kind} ${task} ${address}`);
       }
+    }
+
+    /** Opens flows through the host. At least one of them reaches a task of the needed kind. */
+    async function openWithSome(
+      needed: "local" | "remote",
+      host: Host,
+      flows: readonly FlowInit[],
+    ): Promise<void> {
+      const kinds = (await clients.open(flows)).map(({ task }) =>
+        task === TASK_OF[host.name] ? "local" : "remote",
+      );
+      assertSpread(kinds, {
+        local: { share: 1 / 3, min: Number(needed === "local") },
+        remote: { share: 2 / 3, min: Number(needed === "remote") },
+      });
     }
 
     async function survive(drop: readonly string[] = []): Promise<readonly FlowReport[]> {

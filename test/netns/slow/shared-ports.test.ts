@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { TASKS } from "../../sim/cluster/edges/kernel-contract.ts";
+import { assertSpread } from "../../support/random-spread.ts";
 import type { Ask } from "../datapath/agent.ts";
 import { CLIENT, type Host, LAN, Lab, lan6, type Place, whyNot } from "../datapath/lab.ts";
 import { Mesh } from "../datapath/mesh.ts";
@@ -52,15 +53,15 @@ describe("a port of several services", { skip: whyNot() }, () => {
   /** `expected`: the first words of the answers, for each protocol and family. */
   async function assertAnswers(from: Place, service: number, expected: string, times = 30) {
     for (const ask of asksOf(service)) {
-      const answers = new Set<string>();
+      const answers: string[] = [];
       for (let sent = 0; sent < times; sent++) {
         const answer = await from.ask({
           ...ask,
           ...(ask.protocol === "udp" && { from: ++lastPort }),
         });
-        answers.add(answer.split(" ")[0] ?? "");
+        answers.push(answer.split(" ")[0] ?? "");
       }
-      assert.equal([...answers].sort().join(" "), expected, JSON.stringify(ask));
+      assertSpread(answers, expected.split(" "), JSON.stringify(ask));
     }
   }
 
