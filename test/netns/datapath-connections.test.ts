@@ -6,18 +6,10 @@ import { until } from "../../src/lab/until.ts";
 import { noFastPath } from "../support/kernel-release.ts";
 import { askOnce } from "./datapath/ask-once.ts";
 import { answerWithBytes, askForBytes } from "./datapath/datagrams.ts";
-import {
-  CLIENT,
-  inNamespace,
-  Lab,
-  lan6,
-  lanPair,
-  type Place,
-  resetsSent,
-  whyNot,
-} from "./datapath/lab.ts";
+import { CLIENT, inNamespace, Lab, lan6, lanPair, type Place, whyNot } from "./datapath/lab.ts";
 import { Mesh } from "./datapath/mesh.ts";
 import { ownPorts } from "./datapath/own-ports.ts";
+import { countPackets } from "./datapath/packet-counter.ts";
 import { Moves } from "./floating/moves.ts";
 
 const H1 = "192.168.99.100";
@@ -93,7 +85,7 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
     mesh.publish(ask.port, ["c3"]);
     repoint(ask.port, CLOSED_PORT);
     await mesh.apply();
-    const refusals = await refusalsBy("c3");
+    const refusals = await refusalsBy("c3", ask);
     const asked = await askOnce(client, ask);
     await until(async () => (await refusals()) > 0, { what: "the refusal" });
     mesh.publish(ask.port, ["a1"]);
@@ -107,7 +99,7 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
     mesh.publish(ask.port, ["c3"]);
     repoint(ask.port, CLOSED_PORT);
     await mesh.apply();
-    const refusals = await refusalsBy("c3");
+    const refusals = await refusalsBy("c3", ask);
     // The state of SYNs that are on their way when the task begins to drain.
     await lab.host("h1").run("nft", `add element inet weft draining { ${TASKS[2].address} }`);
     const answer = client.ask(ask);
@@ -136,7 +128,7 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
       mesh.publish(ask.port, [task]);
       repoint(ask.port, CLOSED_PORT);
       await mesh.apply();
-      const refusals = await refusalsBy(task);
+      const refusals = await refusalsBy(task, ask);
       assert.equal(await client.ask(ask), "ECONNREFUSED");
       assert.equal(await refusals(), 2);
     }
@@ -165,7 +157,8 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
     const answers = { a1: answersOf(onHost), b2: answersOf(inMesh) };
     for (const { place } of askers) {
       const count = 2 * askers.filter((asker) => asker.place === place).length;
-      const haveAsked = async () => (await opening(place)).length === count;
+      const haveAsked = async () =>
+        (await opening(place, `dport = ${onHost} or dport = ${inMesh}`)) === count;
       await until(haveAsked, { what: "the first SYNs" });
     }
     mesh.hostPorts.set("h1", ports);
@@ -361,8 +354,7 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
       await lab.host("h1").run("ip", "route", "del", address);
       own.defer(() => lab.host("h1").audit());
       const answer = client.ask(ask);
-      const isAsking = async () =>
-        (await opening(client)).some((line) => line.includes(`:${ask.from}`));
+      const isAsking = async () => (await opening(client, `sport = ${ask.from}`)) > 0;
       await until(isAsking, { what: "the first SYN to be left unanswered" });
       mesh.publish(ask.port, [next]);
       await mesh.apply();
@@ -450,16 +442,19 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
     return { protocol: "tcp", address: H1, ...ports, deadlineMs: 60_000 } as const;
   }
 
-  /** Returns the number of refusals that the task has sent after this call. */
-  async function refusalsBy(task: string): Promise<() => Promise<number>> {
-    const before = await resetsSent(mesh.place(task));
-    return async () => (await resetsSent(mesh.place(task))) - before;
+  /** Returns the number of this request's refusals that the task has sent after this call. */
+  function refusalsBy(
+    task: string,
+    { from }: { readonly from: number },
+  ): Promise<() => Promise<number>> {
+    const refusal = `tcp sport ${CLOSED_PORT} tcp dport ${from} tcp flags & rst == rst`;
+    return countPackets(mesh.place(task), "output", refusal);
   }
 
-  /** The connections that wait for an answer to their SYN. */
-  async function opening({ namespace }: Place): Promise<readonly string[]> {
-    const listed = await inNamespace(namespace, ["ss", "-Htn", "state", "syn-sent"]);
-    return listed.split("\n").filter(Boolean);
+  /** The number of connections with these ports that wait for an answer to their SYN. */
+  async function opening({ namespace }: Place, ports: string): Promise<number> {
+    const listed = await inNamespace(namespace, ["ss", "-Htn", "state", "syn-sent", ports]);
+    return listed.split("\n").filter(Boolean).length;
   }
 
   async function heldFlows(port: number, family: string): Promise<number> {

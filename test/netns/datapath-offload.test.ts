@@ -6,7 +6,16 @@ import { setTimeout as delay } from "node:timers/promises";
 import { NODE } from "../../src/lab/node-command.ts";
 import { until } from "../../src/lab/until.ts";
 import { isLinuxSince, noFastPath } from "../support/kernel-release.ts";
-import { CLIENT, type Host, inNamespace, Lab, lan6, type Place, whyNot } from "./datapath/lab.ts";
+import {
+  CLIENT,
+  type Host,
+  inNamespace,
+  Lab,
+  lan6,
+  lanPair,
+  type Place,
+  whyNot,
+} from "./datapath/lab.ts";
 import { Mesh, TARGET_PORT } from "./datapath/mesh.ts";
 import { ownPorts } from "./datapath/own-ports.ts";
 
@@ -59,9 +68,10 @@ describe("an established connection", { skip: whyNot() || noFastPath() }, () => 
 
   for (const { task, port, address } of WAYS) {
     it(`to ${task} by ${address} ends in conntrack too, after any amount of data`, async () => {
-      const echo = { protocol: "tcp", address, port, bytes: MUCH } as const;
+      const from = own.clientPort();
+      const echo = { protocol: "tcp", address, port, from, bytes: MUCH } as const;
       assert.equal(await client.call({ call: "echo", ...echo }), MUCH);
-      for (const host of lab.hosts) await noneOpen(host, port);
+      for (const host of lab.hosts) await noneOpen(host, from);
     });
   }
 
@@ -180,8 +190,16 @@ describe("an established connection", { skip: whyNot() || noFastPath() }, () => 
   ] as const) {
     it(`${how} is not confused with another one that conntrack has given its client's port`, async () => {
       if (tunnelBroken) await breakTunnel();
+      // Conntrack assigns any port, and another test may use that one.
+      const source = ofFamily(await ownSource());
       const open = async (address: string, from: number) => {
-        const kept = { protocol: "tcp", address: ofFamily(address), port: REMOTE, from } as const;
+        const kept = {
+          protocol: "tcp",
+          address: ofFamily(address),
+          port: REMOTE,
+          source,
+          from,
+        } as const;
         const name = own.name("same port");
         const answer = await client.call({ call: "open", name, ...kept });
         assert.equal(await client.call({ call: "say", name }), answer);
@@ -195,7 +213,8 @@ describe("an established connection", { skip: whyNot() || noFastPath() }, () => 
       assert.notEqual((await open(H1, given)).seenFrom, given);
       for (let request = 0; request < BUSY_REQUESTS; request++)
         await client.call({ call: "say", name });
-      const flow = await flowsOf(lab.host("h2"), "--reply-port-dst", `${given}`);
+      const ofFlow = ["-p", "tcp", "--orig-src", source, "--reply-port-dst", `${given}`];
+      const flow = await lab.host("h2").run("conntrack", "-L", ...ofFlow);
       if (isLinuxSince(6, 11) && !tunnelBroken) assert.equal(mostPackets(flow), 2, flow);
       else assert.ok(mostPackets(flow) < BUSY_REQUESTS, flow);
     });
@@ -359,6 +378,14 @@ describe("an established connection", { skip: whyNot() || noFastPath() }, () => 
     }
   });
 
+  /** Gives the client a further address in each family, which the kernel chooses for no socket. Returns that of IPv4. */
+  async function ownSource(): Promise<string> {
+    const [ipv4, ipv6] = lanPair(own.clientNumber());
+    const lines = `address add ${ipv4}/24 dev eth0\naddress add ${ipv6}/64 dev eth0 nodad preferred_lft 0\n`;
+    await inNamespace(client.namespace, ["ip", "-batch", "-"], lines);
+    return ipv4;
+  }
+
   /** The hosts learn that a peer gets no packets through the tunnel. */
   async function breakTunnel(): Promise<void> {
     const set = (isBroken: boolean) => {
@@ -516,8 +543,8 @@ async function flowsOf(host: Host, ...filter: string[]): Promise<string> {
   return (await Promise.all(families)).join("");
 }
 
-async function noneOpen(host: Host, port: number): Promise<void> {
+async function noneOpen(host: Host, from: number): Promise<void> {
   const isOver = async () =>
-    !/ESTABLISHED|SYN_RECV/.test(await flowsOf(host, "--orig-port-dst", `${port}`));
-  await until(isOver, { what: `the end of connections to ${port} at ${host.name}` });
+    !/ESTABLISHED|SYN_RECV/.test(await flowsOf(host, "--orig-port-src", `${from}`));
+  await until(isOver, { what: `the end of the connection from port ${from} at ${host.name}` });
 }

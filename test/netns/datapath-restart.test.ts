@@ -113,7 +113,7 @@ describe("a running mesh", { skip: whyNot() }, () => {
     // A SYN is retransmitted after 1, 3 and 7 seconds.
     const ask = { protocol: "tcp", address: H1, port: SILENT, deadlineMs: 60_000 } as const;
     const answer = client.ask(ask);
-    await untilConntrack(H1, "SYN_SENT");
+    await untilUnanswered(ask.port);
     mesh.publish(SILENT, ["b2"]);
     await mesh.apply();
     assert.equal(await answer, `b2 ${CLIENT}`);
@@ -125,7 +125,7 @@ describe("a running mesh", { skip: whyNot() }, () => {
     await silence("f1");
     const ask = { protocol: "tcp", address: H1, port: ENDED, deadlineMs: 60_000 } as const;
     const answer = client.ask(ask);
-    await untilConntrack(H1, "SYN_SENT");
+    await untilUnanswered(ask.port);
     await host.killDaemon();
     await host.run("ip", "link", "del", "wvf1");
     host.startDaemon();
@@ -140,10 +140,10 @@ describe("a running mesh", { skip: whyNot() }, () => {
     await inNamespace(mesh.place(task).namespace, ["iptables-restore"], rules);
   }
 
-  async function untilConntrack(address: string, state: string): Promise<void> {
-    const list = ["conntrack", "-L", "-p", "tcp", "-d", address];
-    const isThere = async () => (await lab.host("h1").run(...list)).includes(state);
-    await until(isThere, { what: `a connection to ${address} in ${state}` });
+  async function untilUnanswered(port: number): Promise<void> {
+    const list = ["conntrack", "-L", "-p", "tcp", "-d", H1, "--orig-port-dst", `${port}`];
+    const isThere = async () => (await lab.host("h1").run(...list)).includes("SYN_SENT");
+    await until(isThere, { what: `an unanswered SYN to port ${port}` });
   }
 
   it("moves UDP clients of a local process when the mesh gets its port", async () => {
@@ -175,13 +175,13 @@ describe("a running mesh", { skip: whyNot() }, () => {
   });
 
   it("keeps other programs' bits of the mark", async () => {
-    const host = lab.host("h2");
+    const [host, from] = [lab.host("h2"), 40_300];
     const rules = `table inet other {
       chain marks { type filter hook prerouting priority -160; iifname "wv*" meta mark set 0x80000401; }
-      chain seen { type filter hook postrouting priority 200; oifname "weft0" meta mark & 0x8000ffff == 0x80000401 counter; }
+      chain seen { type filter hook postrouting priority 200; oifname "weft0" tcp dport ${from} meta mark & 0x8000ffff == 0x80000401 counter; }
     }`;
     await inNamespace(host.namespace, NFT_FROM_STDIN, rules);
-    const answer = await client.ask({ protocol: "tcp", address: H1, port: OTHER });
+    const answer = await client.ask({ protocol: "tcp", address: H1, port: OTHER, from });
     const seen = await host.run("nft", "list", "chain", "inet", "other", "seen");
     await host.run("nft", "delete", "table", "inet", "other");
     assert.equal(answer, `b2 ${CLIENT}`);
@@ -326,14 +326,21 @@ describe("a running mesh", { skip: whyNot() }, () => {
   });
 
   it("sends no reply to the LAN after the client's entry node has left", async () => {
-    const host = lab.host("h2");
-    const ofTask = `ip saddr ${B2} tcp flags fin counter`;
+    const [host, from] = [lab.host("h2"), 40_400];
+    const ofTask = `ip saddr ${B2} tcp dport ${from} tcp flags fin counter`;
     const rules = `table inet watch {
       chain sent { type filter hook prerouting priority -400; ${ofTask}; }
       chain leaked { type filter hook postrouting priority 400; oifname "eth0" ${ofTask}; }
     }`;
     const counted = (chain: string) => host.run("nft", "list", "chain", "inet", "watch", chain);
-    await client.call({ call: "open", name: "left", protocol: "tcp", address: H3, port: OTHER });
+    await client.call({
+      call: "open",
+      name: "left",
+      protocol: "tcp",
+      address: H3,
+      port: OTHER,
+      from,
+    });
     mesh.absent.add("h3");
     await mesh.apply();
     await inNamespace(host.namespace, NFT_FROM_STDIN, rules);

@@ -6,8 +6,9 @@ import { until } from "../../src/lab/until.ts";
 import { noFastPath } from "../support/kernel-release.ts";
 import type { Ask } from "./datapath/agent.ts";
 import { askOnce } from "./datapath/ask-once.ts";
-import { CLIENT, inNamespace, Lab, lan6, type Place, whyNot } from "./datapath/lab.ts";
+import { CLIENT, Lab, lan6, type Place, whyNot } from "./datapath/lab.ts";
 import { Mesh, TARGET_PORT } from "./datapath/mesh.ts";
+import { countPackets } from "./datapath/packet-counter.ts";
 
 const ON_H1 = 8080;
 const ON_H2 = 8081;
@@ -128,7 +129,7 @@ describe("a published SCTP port", { skip: whyNot() }, () => {
 
   it("repeats a waiting client's INIT when the task starts", { skip: noFastPath() }, async () => {
     const start = await publishAwaited(8085);
-    assert.equal(await askWithOneINIT("a1", { port: 8085 }, start), `a1 ${CLIENT}`);
+    assert.equal(await askWithOneINIT("a1", { port: 8085, from: 40_030 }, start), `a1 ${CLIENT}`);
   });
 
   /** Publishes a port whose task is starting. Returns the function that lets a1 serve it. */
@@ -147,14 +148,12 @@ describe("a published SCTP port", { skip: whyNot() }, () => {
   /** Asks through h3. The client's first INIT must reach the task, because later ones are dropped until then. */
   async function askWithOneINIT(
     task: string,
-    ports: Pick<Ask, "port" | "from">,
+    ports: Required<Pick<Ask, "port" | "from">>,
     meanwhile = async () => {},
   ): Promise<string> {
-    const received = async () => {
-      const counters = await inNamespace(mesh.place(task).namespace, ["cat", "/proc/net/snmp"]);
-      return Number(/^Ip: \d+ \d+ (\d+) /m.exec(counters)?.[1]);
-    };
-    const before = await received();
+    // The type of the first chunk is at bit 96.
+    const init = `ip saddr ${CLIENT} meta l4proto sctp th sport ${ports.from} @th,96,8 1`;
+    const received = await countPackets(mesh.place(task), "input", init);
     const asked = await askOnce(client, {
       protocol: "sctp",
       address: H3,
@@ -163,7 +162,7 @@ describe("a published SCTP port", { skip: whyNot() }, () => {
     });
     try {
       await meanwhile();
-      await until(async () => (await received()) > before, { what: `the INIT to reach ${task}` });
+      await until(async () => (await received()) > 0, { what: `the INIT to reach ${task}` });
     } finally {
       await asked[Symbol.asyncDispose]();
     }

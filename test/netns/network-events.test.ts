@@ -22,8 +22,10 @@ describe("the events of a network namespace", { skip: whyNot() }, () => {
   it("tell this process' routes from those of other programs", () => {
     const route = { table: "main", destination: "10.2.0.9", device: "old0" };
     const event = { kind: "route", route, protocol: 147 };
-    assert.deepEqual(eventsOf("own", "route"), [{ ...event, isDeleted: false, isOwn: true }]);
-    assert.deepEqual(eventsOf("foreign", "route"), [{ ...event, isDeleted: true, isOwn: false }]);
+    const ofRoute = (step: string) =>
+      eventsOf(step, "route").filter((one) => one.route.destination === route.destination);
+    assert.deepEqual(ofRoute("own"), [{ ...event, isDeleted: false, isOwn: true }]);
+    assert.deepEqual(ofRoute("foreign"), [{ ...event, isDeleted: true, isOwn: false }]);
   });
 
   it("tell a link that went down from a new one", () => {

@@ -13,6 +13,7 @@ import { createInterface } from "node:readline";
 import type { ReasonCount } from "../../../src/base/metrics/meters.ts";
 import { runTool } from "../../../src/kernel/system/run.ts";
 import { NODE } from "../../../src/lab/node-command.ts";
+import { until } from "../../../src/lab/until.ts";
 import type { AppliedReport } from "../../../src/node/datapath/datapath.ts";
 import type { MeshView } from "../../../src/node/datapath/desired/mesh-view.ts";
 import type { Drift } from "../../../src/node/datapath/plan/drifts.ts";
@@ -225,7 +226,10 @@ export class Host {
       this.run("ip", "-6", "route", "show", "table", "all", "proto", "147"),
       this.run("ip", "rule", "show"),
       this.run("ip", "-6", "rule", "show"),
-      this.run("ip", "-o", "link", "show"),
+      // The kernel notes a link's carrier up to a second later.
+      this.run("ip", "-o", "link", "show").then((shown) =>
+        shown.replace(/ state \w+|NO-CARRIER,/g, ""),
+      ),
       // The kernel joins IPv6 multicast groups at any time.
       this.run("bridge", "fdb", "show").then((shown) => sorted(shown.replace(/^33:33:.*\n/gm, ""))),
       this.run("ip", "neighbour", "show", "nud", "permanent").then(sorted),
@@ -240,6 +244,9 @@ export class Host {
 
   /** Resolves when no audit is due any more, with the number of the auditor's audits so far. */
   async rest(): Promise<number> {
+    // The kernel reports the uplink's link-local address a second or two after the link is up. That causes an audit.
+    const usable = "ip -6 address show dev eth0 scope link -tentative".split(" ");
+    await until(() => this.run(...usable), { what: `the link-local address of ${this.name}` });
     return ((await this.#tell({ call: "rest" })) as { audits: number }).audits;
   }
 
@@ -515,24 +522,6 @@ async function ip(lines: readonly string[], namespace?: string): Promise<void> {
     `${lines.join("\n")}\n`,
   );
   if (status !== 0) throw new Error(`${lines.join("; ")}: ${stderr}`);
-}
-
-/** Number of refusals and resets that the namespace's kernel has sent. */
-export function resetsSent(place: Place): Promise<number> {
-  return tcpCount(place, "OutRsts");
-}
-
-/** Number of connections that its programs have opened, counted with the first packet. */
-export function connectionsBegun(place: Place): Promise<number> {
-  return tcpCount(place, "ActiveOpens");
-}
-
-async function tcpCount({ namespace }: Place, name: string): Promise<number> {
-  const listed = await inNamespace(namespace, ["cat", "/proc/net/snmp"]);
-  const [names = [], values = []] = [...listed.matchAll(/^Tcp: (.*)$/gm)].map(([, words = ""]) =>
-    words.split(" "),
-  );
-  return Number(values[names.indexOf(name)]);
 }
 
 /** The LAN's link to the machine with this address. */

@@ -174,12 +174,15 @@ export async function askSCTP({ address, port, from }: Ask, deadlineMs: number):
   }
 }
 
+/** Tests choose their own client ports from 40000 on. */
+let lastPort = 30_000;
+
 export class Association {
   readonly #socket: RawSCTP;
   readonly #way: { readonly from: number; readonly to: number; readonly address: string };
   readonly #tag = 1 + Math.floor(Math.random() * 0xfffffff);
 
-  constructor(address: string, port: number, from = 30_000 + Math.floor(Math.random() * 30_000)) {
+  constructor(address: string, port: number, from = ++lastPort) {
     this.#socket = new RawSCTP(address.includes(":"));
     this.#socket.connect(address);
     this.#way = { from, to: port, address };

@@ -9,19 +9,12 @@ import { after, before, describe, it } from "node:test";
 import { until } from "../../../src/lab/until.ts";
 import { bridgeName, macOf, tunnelName } from "../../../src/shared/mesh/overlay-links.ts";
 import { isLinuxSince, noFastPath } from "../../support/kernel-release.ts";
+import { assertSpread } from "../../support/random-spread.ts";
 import type { Ask } from "../datapath/agent.ts";
 import { askOnce } from "../datapath/ask-once.ts";
-import {
-  CLIENT,
-  connectionsBegun,
-  type Host,
-  inNamespace,
-  Lab,
-  type Place,
-  resetsSent,
-  whyNot,
-} from "../datapath/lab.ts";
+import { CLIENT, type Host, inNamespace, Lab, type Place, whyNot } from "../datapath/lab.ts";
 import { linkOf, Overlays } from "../datapath/overlays.ts";
+import { countPackets } from "../datapath/packet-counter.ts";
 
 const ONE = 4097;
 const TWO = 4098;
@@ -42,7 +35,7 @@ const VIP6 = "fd00:1::2";
 const EMPTY_VIP = "10.0.1.3";
 const MOVING_VIP = "10.0.1.4";
 const MOVING_VIP6 = "fd00:1::4";
-/** Enough to reach all three endpoints with a probability of one minus a millionth. */
+/** Requests for a spread over three endpoints. */
 const ASKED = 45;
 const ENGINE_RULES_IPV6 = `*filter
 :FORWARD DROP
@@ -83,6 +76,9 @@ const DAMAGES: readonly (readonly [what: string, damage: string])[] = [
 const notByIptables = existsSync("/proc/sys/net/bridge")
   ? false
   : "bridged frames do not come by iptables here: br_netfilter is not loaded";
+/** Fields of the frame in a tunnel packet, behind the headers of UDP and VXLAN. `protocol` is that of IPv4. */
+const FRAME = { to: "@th,128,48", from: "@th,176,48", type: "@th,224,16", protocol: "@th,312,8" };
+
 /** The time for an answer that must come. */
 const ANSWERED_S = 10;
 
@@ -94,10 +90,7 @@ describe("overlay networks", { skip: whyNot() }, () => {
     lab = await Lab.make();
     for (const host of lab.hosts) {
       await inNamespace(host.namespace, ["ip6tables-restore"], ENGINE_RULES_IPV6);
-      // Counts this host's tunnel packets.
-      const probe =
-        "table ip probe { chain sent { type filter hook output priority 0; udp dport 4789 counter; }; }";
-      await host.run("nft", probe);
+
       // Counts packets to tasks that pass the bridges' hooks.
       const bridged =
         "type filter hook prerouting priority -400; ip daddr 10.0.1.11-10.0.1.17 counter;";
@@ -140,7 +133,13 @@ describe("overlay networks", { skip: whyNot() }, () => {
 
   it("packets to unknown addresses and broadcasts do not leave their host", async () => {
     const { namespace } = overlays.place("a1");
-    const sentBefore = await sent(host("h1"));
+    const known = TASKS.filter(({ vni }) => vni === ONE).map(
+      ({ addresses }) => `${FRAME.to} != ${macInHex(addresses[0])}`,
+    );
+    const strays = await countTunnelled(
+      host("h1"),
+      `${FRAME.from} ${macInHex("10.0.1.11")} ${known.join(" ")}`,
+    );
     for (const nobody of ["10.0.1.99", "fd00:1::99"]) {
       assert.equal(await pings(overlays.place("a1"), nobody), false);
     }
@@ -153,9 +152,10 @@ describe("overlay networks", { skip: whyNot() }, () => {
     await inNamespace(namespace, broadcast).catch(() => "");
     await inNamespace(namespace, ["ping", "-c", "1", "-W", "1", "224.0.0.1"]).catch(() => "");
     await inNamespace(namespace, ["ping", "-c", "1", "-W", "1", "ff02::1%eth0"]).catch(() => "");
-    assert.equal(await sent(host("h1")), sentBefore);
+    assert.equal(await strays(), 0);
+    const toTask = await countTunnelled(host("h1"), between("10.0.1.11", "10.0.1.13", "icmp"));
     assert.ok(await pings(overlays.place("a1"), "10.0.1.13", ANSWERED_S));
-    assert.ok((await sent(host("h1"))) > sentBefore, "the counter counts");
+    assert.equal(await toTask(), 1, "the counter counts");
   });
 
   it("bridged frames still pass iptables, because other programs may need the setting", {
@@ -260,11 +260,11 @@ describe("overlay networks", { skip: whyNot() }, () => {
   }, async () => {
     const connections = 10;
     const packetsEach = async () => {
-      const before = await sent(host("h1"));
+      const sent = await countTunnelled(host("h1"), between("10.0.1.11", "10.0.1.13", "tcp"));
       for (let asked = 0; asked < connections; asked++) {
         assert.equal(await ask("a1", "10.0.1.13"), "c2 10.0.1.11");
       }
-      return ((await sent(host("h1"))) - before) / connections;
+      return (await sent()) / connections;
     };
     await ask("a1", "10.0.1.13");
     assert.equal(await packetsEach(), 0);
@@ -280,9 +280,9 @@ describe("overlay networks", { skip: whyNot() }, () => {
   it("a frame from the tunnel never returns into it", async () => {
     const wrong = ["dev", tunnelName(ONE), "dst", host("h1").address, "self", "permanent"];
     await host("h2").run("bridge", "fdb", "replace", macOf("10.0.1.14"), ...wrong);
-    const before = await sent(host("h1"));
+    const returned = await countTunnelled(host("h1"), between("10.0.1.13", "10.0.1.14", "icmp"));
     assert.equal(await pings(overlays.place("c2"), "10.0.1.14"), false);
-    assert.equal(await sent(host("h1")), before);
+    assert.equal(await returned(), 0);
     await host("h2").audit();
     assert.ok(await pings(overlays.place("c2"), "10.0.1.14", ANSWERED_S));
   });
@@ -298,11 +298,11 @@ describe("overlay networks", { skip: whyNot() }, () => {
   for (const protocol of ["tcp", "udp"] as const) {
     it(`a virtual IP reaches all live endpoints over ${protocol}, including the client itself`, async () => {
       for (const from of ["b1", "a1", "c2"]) {
-        const met = new Set<string>();
-        for (let asked = 0; asked < ASKED; asked++) met.add(await ask(from, VIP, { protocol }));
+        const answers: string[] = [];
+        while (answers.length < ASKED) answers.push(await ask(from, VIP, { protocol }));
         const seenAs = TASKS.find(({ name }) => name === from)?.addresses[0];
-        assert.deepEqual(
-          [...met].sort(),
+        assertSpread(
+          answers,
           ["a1", "c2", "d3"].map((name) => `${name} ${seenAs}`),
         );
       }
@@ -328,9 +328,13 @@ describe("overlay networks", { skip: whyNot() }, () => {
   }, async () => {
     overlays.expect(ONE, "10.0.1.6");
     await overlays.apply();
-    const before = await connectionsBegun(overlays.place("b1"));
+    const begun = await countPackets(
+      overlays.place("b1"),
+      "output",
+      "ip daddr 10.0.1.6 tcp dport 80",
+    );
     const asked = ask("b1", "10.0.1.6", { deadlineMs: 20_000 });
-    const hasAsked = async () => (await connectionsBegun(overlays.place("b1"))) > before;
+    const hasAsked = async () => (await begun()) > 0;
     await until(hasAsked, { what: "the first question" });
     // A datagram is sent once.
     const question = { protocol: "udp", deadlineMs: 20_000 } as const;
@@ -447,7 +451,7 @@ describe("overlay networks", { skip: whyNot() }, () => {
     overlays.serve(ONE, [MOVING_VIP], "e2");
     await overlays.apply();
     const server = overlays.place("e2");
-    const before = await resetsSent(server);
+    const refusals = await countPackets(server, "output", "tcp sport 99 tcp flags & rst == rst");
     const question = {
       protocol: "tcp",
       address: MOVING_VIP,
@@ -455,7 +459,7 @@ describe("overlay networks", { skip: whyNot() }, () => {
       deadlineMs: 60_000,
     } as const;
     const asked = await askOnce(overlays.place("b1"), question);
-    const refused = async () => (await resetsSent(server)) > before;
+    const refused = async () => (await refusals()) > 0;
     await until(refused, { what: "the first refusal" });
     await server.call({ call: "serve", name: "e2", port: 99 });
     await asked[Symbol.asyncDispose]();
@@ -603,8 +607,17 @@ async function assertFastSince(host: Host, before: number): Promise<void> {
   assert.equal(await bridged(host), before);
 }
 
-/** The number of tunnel packets that this host has sent. */
-async function sent(host: Host): Promise<number> {
-  const listed = await host.run("nft", "list", "table", "ip", "probe");
-  return Number(/packets (\d+)/.exec(listed)?.[1]);
+/** Counts the tunnel packets that this host sends with such a frame. */
+function countTunnelled(host: Host, frames: string): Promise<() => Promise<number>> {
+  return countPackets(host, "output", `udp dport 4789 ${frames}`);
+}
+
+/** Selects the frames of one protocol from one task to another. */
+function between(from: string, to: string, protocol: "icmp" | "tcp"): string {
+  const ends = `${FRAME.from} ${macInHex(from)} ${FRAME.to} ${macInHex(to)}`;
+  return `${ends} ${FRAME.type} 0x0800 ${FRAME.protocol} ${{ icmp: 1, tcp: 6 }[protocol]}`;
+}
+
+function macInHex(address: string): string {
+  return `0x${macOf(address).replaceAll(":", "")}`;
 }

@@ -118,9 +118,9 @@ describe("a damaged mesh", { skip: whyNot() }, () => {
       localLinks: [...base.localLinks, local],
       reservedPorts: new Set([...base.reservedPorts, `tcp/${port}`]),
     };
-    let starts = 0;
+
     const start = async () => {
-      await lab.task(host, `new${starts++}`, local.address, local.link);
+      await lab.task(host, "new", local.address, local.link);
       await host.apply(view);
     };
     const end = async () => {
@@ -133,9 +133,7 @@ describe("a damaged mesh", { skip: whyNot() }, () => {
       await Promise.all([host.apply(remoteOnly), host.run(...damage.split(" ")), host.apply(base)]);
       await untilSound();
     }
-    // A new host's addresses cause audits.
-    const isQuiet = async () => (await host.auditsOf(start)) + (await host.auditsOf(end)) === 0;
-    await until(isQuiet, { what: "a start and an end without an audit" });
+    for (const step of [start, end]) assert.equal(await host.auditsOf(step), 0);
   });
 
   for (const [what, ...commands] of DAMAGES)

@@ -7,8 +7,9 @@ import { OWN_NODE } from "../../../src/shared/cluster/labels/balance-values.ts";
 import type { MeshBalance } from "../../../src/shared/mesh/mesh.ts";
 import { EarlierVersion, PREVIOUS_RELEASE } from "../../support/earlier-version.ts";
 import type { Ask } from "../datapath/agent.ts";
-import { connectionsBegun, inNamespace, Lab, type Place, whyNot } from "../datapath/lab.ts";
+import { inNamespace, Lab, type Place, whyNot } from "../datapath/lab.ts";
 import { Overlays } from "../datapath/overlays.ts";
+import { countPackets } from "../datapath/packet-counter.ts";
 import { routeThrough } from "../datapath/route-through.ts";
 
 const VNI = 4_097;
@@ -140,9 +141,16 @@ describe("the clients of a virtual IP", { skip: whyNot() }, () => {
     overlays.expect(VNI, VIPS[0]);
     await overlays.apply();
     await assertReset(kept);
-    const begun = await connectionsBegun(laptop);
-    const answer = laptop.ask({ protocol: "tcp", address: VIPS[0], port: 80, deadlineMs: 120_000 });
-    await until(async () => (await connectionsBegun(laptop)) > begun, { what: "the first SYN" });
+    const from = nextPort++;
+    const sent = await countPackets(laptop, "output", `tcp sport ${from}`);
+    const answer = laptop.ask({
+      protocol: "tcp",
+      address: VIPS[0],
+      port: 80,
+      from,
+      deadlineMs: 120_000,
+    });
+    await until(async () => (await sent()) > 0, { what: "the first SYN" });
     await serve("c2");
     assert.equal(await answer, "c2 10.0.1.15");
   });
