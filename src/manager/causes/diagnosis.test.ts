@@ -541,7 +541,10 @@ it("a closed tunnel concerns the services that use the tunnel", async () => {
     "4789/udp is closed between it and n1: no tunnel",
     "its clock is 40 s behind the manager's",
   ];
-  const faulty = makeNode({ id: "n2", hostname: "n2", networkProblems });
+  const faulty = withNetworkProblems(
+    makeNode({ id: "n2", hostname: "n2" }),
+    networkProblems.map((text, at) => ({ text, kind: at === 0 ? "tunnel" : "other" })),
+  );
   const nodes = [NODES[0] as Node, faulty];
   const published = web({ ports: [makePort()] });
   const there = await examine(published, [{ nodeID: "n2" }], { nodes });
@@ -571,8 +574,14 @@ it("labels that close a port or have no effect are named", async () => {
   assert.match(await labelled({ "Weft.Publish.Allow": "10.0.0.0/8" }), /has no effect/);
 });
 
+const ROLLED_BACK = {
+  state: "rollback_completed",
+  message: "rollback completed",
+  failure: { specVersion: 7, error: "task: non-zero exit (1)" },
+} as const;
+
 it("an automatic rollback is a warning with its reason, and one by the user is none", async () => {
-  const updateStatus = { state: "rollback_completed", message: "rollback completed" } as const;
+  const updateStatus = ROLLED_BACK;
   const culprit = {
     ...exited(1),
     specVersion: { index: 7 },
@@ -607,7 +616,7 @@ it("a damaged service is a cause, and its tasks can be listed", async () => {
 });
 
 it("a failed canary is no cause of its slot after the rollback", async () => {
-  const updateStatus = { state: "rollback_completed", message: "rollback completed" } as const;
+  const updateStatus = ROLLED_BACK;
   const canary = {
     ...exited(1),
     slot: 1,
