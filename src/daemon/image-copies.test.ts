@@ -1,7 +1,7 @@
 /** The leader's broker and the nodes' parts together, over loopback connections. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -24,6 +24,7 @@ import { FakeImages } from "../node/engine/testing/fake-images.ts";
 import type { ImageCopy } from "../shared/cluster/objects.ts";
 import { makeNode, makeService, makeTask } from "../shared/cluster/testing/factories.ts";
 import { HeldImagesSchema } from "../shared/protocol/gen/weft_pb.ts";
+import { layerKeysOf } from "../shared/protocol/layer-keys.ts";
 
 const IMAGE = { id: `sha256:${"a".repeat(64)}`, content: "a", architecture: "amd64" };
 const OTHER = { id: `sha256:${"b".repeat(64)}`, content: "b", architecture: "amd64" };
@@ -38,6 +39,8 @@ async function cluster(t: TestContext, ...holders: readonly string[]) {
     n3: new FakeImages(),
     n4: new FakeImages(),
   };
+  const layers = new Map<string, readonly string[]>();
+  for (const each of Object.values(stores)) each.layersOf = (id) => layers.get(id) ?? [];
   const sessions = new Map<string, ImageSession>();
   const broker = new ImageBroker({
     store,
@@ -45,7 +48,7 @@ async function cluster(t: TestContext, ...holders: readonly string[]) {
     log,
     sessions,
     nodeID: "n1",
-    source: { save: async (...asked) => await nodes.get("n1")?.save(...asked) },
+    source: { read: async (request) => await nodes.get("n1")?.read(request) },
   });
   const service = makeService({ task: SPEC });
   const nodes = new Map<string, NodeImages>();
@@ -118,8 +121,15 @@ async function cluster(t: TestContext, ...holders: readonly string[]) {
     });
   }
   const filesOf = (nodeID: string) => readdirSync(directories.get(nodeID) ?? "");
+  /** Keeps the files' sizes, so that only their content shows it. */
+  function damage(nodeID: string): void {
+    for (const name of filesOf(nodeID).filter((each) => each.endsWith(".blob"))) {
+      const path = join(directories.get(nodeID) ?? "", name);
+      writeFileSync(path, Buffer.alloc(statSync(path).size));
+    }
+  }
   const archivers = () =>
-    [...nodes.keys()].filter((id) => filesOf(id).some((name) => name.endsWith(".tar"))).join(" ");
+    [...nodes.keys()].filter((id) => filesOf(id).some((name) => name.endsWith(".json"))).join(" ");
   const problems = () => {
     const diagnosis = diagnoser(
       store.view(),
@@ -166,6 +176,8 @@ async function cluster(t: TestContext, ...holders: readonly string[]) {
     nodes,
     directories,
     filesOf,
+    damage,
+    layers,
     archivers,
     problems,
   };
@@ -176,10 +188,11 @@ test("a node gets the pinned image from the leader or from a worker, and reports
     const { n3, start, copies, notes } = await cluster(t, holder);
     n3.tags.set("app", OTHER);
     assert.equal(await start("n3"), IMAGE.id);
-    const sizeBytes = IMAGE.id.length;
-    const [none, all] = [0, sizeBytes].map((receivedBytes) => ({ receivedBytes, sizeBytes }));
     // The wait for the archive may bring a periodic report in between.
-    assert.deepEqual([copies[0], ...copies.slice(-2)], [none, all, undefined]);
+    const [first, last] = [copies[0], copies.at(-2)];
+    assert.ok(first?.receivedBytes === 0 && first.sizeBytes > 0);
+    assert.ok(last !== undefined && last.receivedBytes === last.sizeBytes && last.sizeBytes > 0);
+    assert.equal(copies.at(-1), undefined);
     assert.deepEqual(notes, []);
   }
 });
@@ -189,7 +202,7 @@ test("the registry's image and a node's equal one need no copy", async (t) => {
   assert.equal(await start("n2", { isPulled: true }), "app");
   n3.tags.set("app", IMAGE);
   assert.equal(await start("n3"), "app");
-  assert.equal(n1.saves, 0);
+  assert.equal(n1.exports, 0);
 });
 
 test("only a node without an image of that name copies a spare", async (t) => {
@@ -202,15 +215,15 @@ test("only a node without an image of that name copies a spare", async (t) => {
 test("several tasks on one node share one transfer", async (t) => {
   const { n1, start, until, copies } = await cluster(t, "n1");
   const archive = new PassThrough();
-  n1.archiveOf = () => archive;
+  n1.configOf = () => archive;
   const started = Promise.all([start("n2"), start("n2"), start("n2")]);
   await until(() => copies.length > 0);
-  archive.end(IMAGE.id);
+  archive.end(`<${IMAGE.id}>`);
   assert.deepEqual(await started, [IMAGE.id, IMAGE.id, IMAGE.id]);
-  assert.equal(n1.saves, 1);
+  assert.equal(n1.exports, 1);
 });
 
-test("an image is saved once for its archive and for all receivers, also for a late one", async (t) => {
+test("an image is exported once for its archive and for all receivers, also for a late one", async (t) => {
   for (const [holder, late] of [
     ["n1", "n2"],
     ["n2", "n1"],
@@ -219,57 +232,106 @@ test("an image is saved once for its archive and for all receivers, also for a l
     await Promise.all([start("n3"), start("n4")]);
     await until(() => broker.providers.archivers(IMAGE.id).length > 0);
     await start(late);
-    assert.equal(n1.saves + n2.saves + n3.saves + n4.saves, 1);
+    assert.equal(n1.exports + n2.exports + n3.exports + n4.exports, 1);
   }
 });
 
-test("a holder with a damaged archive sends the image from its Engine", async (t) => {
+test("a node gets only the layers above those that it has", async (t) => {
   for (const holder of ["n1", "n2"]) {
-    const { start, directories, filesOf } = await cluster(t, holder);
-    writeFileSync(join(directories.get(holder) ?? "", `${"a".repeat(64)}.tar`), "damaged");
-    assert.equal(await start("n3"), IMAGE.id);
-    assert.equal(filesOf(holder).length, 1);
+    const { n3, n4, start, layers } = await cluster(t, holder);
+    layers.set(IMAGE.id, ["system", "packages", "app"]);
+    layers.set(OTHER.id, ["system", "packages", "other"]);
+    n3.all.add(OTHER.id);
+    await Promise.all([start("n3"), start("n4")]);
+    assert.deepEqual([n3.received, n4.received], [["app"], ["system", "packages", "app"]]);
   }
+});
+
+test("a layer on top of other layers is sent again", async (t) => {
+  const { n2, start, layers } = await cluster(t, "n1");
+  layers.set(IMAGE.id, ["new system", "app"]).set(OTHER.id, ["old system", "app"]);
+  n2.all.add(OTHER.id);
+  await start("n2");
+  assert.deepEqual(n2.received, ["new system", "app"]);
+});
+
+test("a layer of two new images travels once", async (t) => {
+  const { n1, n2, start, layers, store, broker, passLeaderTime } = await cluster(t, "n1");
+  layers.set(IMAGE.id, ["packages", "web"]).set(OTHER.id, ["packages", "worker"]);
+  const spec = { containerSpec: { image: "worker" }, pinnedImage: OTHER };
+  n1.all.add(OTHER.id);
+  await store.update((tx) => tx.put("service", makeService({ name: "worker", task: spec })));
+  broker.providers.markDirty();
+  await passLeaderTime(100);
+  await Promise.all([start("n2"), start("n2", { spec })]);
+  assert.deepEqual(n2.received.toSorted(), ["packages", "web", "worker"]);
+});
+
+test("a node gets all layers if its Engine cannot use those that it has", async (t) => {
+  const { n2, start, layers } = await cluster(t, "n1");
+  layers.set(IMAGE.id, ["system", "app"]).set(OTHER.id, ["system"]);
+  const claims = async () => layerKeysOf(["system"]);
+  const load = n2.load.bind(n2);
+  n2.layerKeys = claims;
+  n2.load = (...asked) => {
+    n2.layerKeys = async () => [];
+    return load(...asked).finally(() => (n2.layerKeys = claims));
+  };
+  assert.equal(await start("n2"), IMAGE.id);
+  assert.deepEqual(n2.received, ["system", "app"]);
+});
+
+test("a holder with a damaged archive exports the image again", async (t) => {
+  for (const holder of ["n1", "n2"]) {
+    const { start, damage } = await cluster(t, holder);
+    await start("n3");
+    damage(holder);
+    assert.equal(await start("n4"), IMAGE.id);
+  }
+});
+
+test("an archive that is one file of docker save is loaded and sent", async (t) => {
+  const { start, directories, broker, passLeaderTime } = await cluster(t);
+  writeFileSync(join(directories.get("n2") ?? "", `${"a".repeat(64)}.tar`), `<${IMAGE.id}>`);
+  await passLeaderTime(60_000);
+  assert.equal(broker.providers.archivers(IMAGE.id).length, 1);
+  assert.deepEqual([await start("n3"), await start("n2")], [IMAGE.id, IMAGE.id]);
 });
 
 test("after a broken transfer and a wrong image, the next holder sends it", async (t) => {
   const { n1, n2, n3, start } = await cluster(t, "n1", "n2", "n3");
-  n1.archiveOf = () =>
+  n1.configOf = () =>
     new Readable({
       read() {
         this.destroy(new Error("disk error"));
       },
     });
-  n2.archiveOf = () => Readable.from([OTHER.id]);
+  n2.configOf = () => Readable.from([Buffer.from(`<${OTHER.id}>`)]);
   assert.equal(await start("n4"), IMAGE.id);
-  assert.deepEqual([n1.saves, n2.saves, n3.saves], [2, 1, 1]);
+  assert.deepEqual([n1.exports, n2.exports, n3.exports], [2, 1, 1]);
 });
 
 test("a transfer ends with its holder's session", async (t) => {
   const { n2, n3, start, until, copies, broker, sessions } = await cluster(t, "n2", "n3");
-  n3.archiveOf = () => new PassThrough();
+  n3.configOf = () => new PassThrough();
   const started = start("n4");
   await until(() => copies.length > 0);
   sessions.delete("n3");
   broker.sessionClosed("n3");
   assert.equal(await started, IMAGE.id);
-  assert.deepEqual([n2.saves, n3.saves], [1, 1]);
+  assert.deepEqual([n2.exports, n3.exports], [1, 1]);
 });
 
-test("a receiver that does not read stops a holder that has no room for an archive", async (t) => {
-  const { n2, n3, start, until, copies } = await cluster(t, "n2");
-  t.mock.method(ImageArchives.prototype, "write", async () => {
-    await until(() => copies.length > 0);
-    throw new Error("no space left on device");
-  });
+test("a receiver that does not read stops the holder", async (t) => {
+  const { n3, nodes, start, until } = await cluster(t, "n2");
   let sentMiB = 0;
-  const chunk = Buffer.alloc(2 ** 20);
-  n2.archiveOf = () =>
-    new Readable({
-      read() {
-        this.push(++sentMiB > 200 ? null : chunk);
-      },
-    });
+  async function* chunks() {
+    while (++sentMiB <= 200) yield Buffer.alloc(2 ** 20);
+  }
+  t.mock.method(nodes.get("n2") ?? assert.fail(), "read", async () => ({
+    chunks: chunks(),
+    sizeBytes: 1,
+  }));
   n3.load = async ({ id }, archive) => {
     await archive[Symbol.asyncIterator]().next();
     let [seen, idleTurns] = [0, 0];
@@ -284,10 +346,16 @@ test("a receiver that does not read stops a holder that has no room for an archi
   assert.ok(sentMiB < 100, `the holder has sent ${sentMiB} MiB`);
 });
 
+test("a task names the reason why the leader cannot export its image", async (t) => {
+  const { n1, start } = await cluster(t, "n1");
+  n1.export = () => Promise.reject(new Error("the disk is full"));
+  await assert.rejects(start("n2"), /the disk is full/);
+});
+
 test("a node without such a task gets nothing", async (t) => {
   const { n1, start } = await cluster(t, "n1");
   await assert.rejects(start("n2", { isAssigned: false }), /this node has no task with that image/);
-  assert.equal(n1.saves, 0);
+  assert.equal(n1.exports, 0);
 });
 
 test("without a holder a task runs the node's own image and says so, or is rejected", async (t) => {
@@ -305,7 +373,7 @@ test("a node of another architecture runs its own image, or rejects the task", a
   await assert.rejects(start("n2", arm), /it was built for amd64, and this node is arm64/);
   n2.tags.set("app", OTHER);
   assert.equal(await start("n2", arm), "app");
-  assert.deepEqual([n1.saves, notes], [0, []]);
+  assert.deepEqual([n1.exports, notes], [0, []]);
 });
 
 test("the holder of a new image writes an archive without a pause", async (t) => {
@@ -340,9 +408,9 @@ test("the leader's archive serves when it is the last one, and a lost archive is
 });
 
 test("a node with a damaged archive gets the image from another node", async (t) => {
-  const { n1, n3, settle, archivers, start, directories, filesOf } = await cluster(t, "n3");
+  const { n1, n3, settle, archivers, start, damage } = await cluster(t, "n3");
   await settle(() => archivers() === "n1 n3");
-  writeFileSync(join(directories.get("n3") ?? "", filesOf("n3")[0] ?? ""), "damaged");
+  damage("n3");
   for (const each of [n1, n3]) each.prune();
   assert.equal(await start("n3"), IMAGE.id);
 });
@@ -416,7 +484,7 @@ test("another node writes the second archive if the first choice cannot", async 
 
 test("an image without an archive is reported, then its loss at once, until it is back", async (t) => {
   const { n2, n3, problems, passUntil, broker, until } = await cluster(t, "n3");
-  n3.save = () => Promise.reject(new Error("input/output error"));
+  n3.export = () => Promise.reject(new Error("input/output error"));
   await passUntil(() => problems().length > 0);
   const unarchived = "no node has an archive of the image app, so a prune can remove its last copy";
   assert.deepEqual(problems(), [unarchived]);

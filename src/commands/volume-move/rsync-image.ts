@@ -7,7 +7,7 @@ import { text } from "node:stream/consumers";
 import { NotFoundError, SystemError } from "../../base/errors.ts";
 import { runProgram } from "../../base/process/program.ts";
 import type { EngineClient } from "../../node/engine/docker/engine-client.ts";
-import { inspectImage } from "../../node/engine/docker/engine-images.ts";
+import { inspectImage } from "../../node/engine/docker/inspect-image.ts";
 import type { PinnedImage } from "../../shared/cluster/objects.ts";
 import { identityOf } from "../../shared/protocol/image-identity.ts";
 

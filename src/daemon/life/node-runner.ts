@@ -35,7 +35,7 @@ import { listeningNow, refuseCopy, withInterface } from "./state-at-start.ts";
 /** The pause before another attempt to start a member whose components do not run. */
 const RETRY_MS = 10_000;
 
-export type RunnerComponents = MemberComponents & ManagerComponents;
+export type RunnerComponents = MemberComponents & Omit<ManagerComponents, "imageSource">;
 
 export class NodeRunner {
   readonly file: SavedStateFile;

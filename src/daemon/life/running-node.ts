@@ -129,7 +129,7 @@ export class RunningNode {
 
   /** Resolves when the manager's part runs. The caller starts `member`. */
   static async create(
-    components: MemberComponents & ManagerComponents,
+    components: MemberComponents & Omit<ManagerComponents, "imageSource">,
     init: RunningNodeInit,
   ): Promise<RunningNode> {
     const { beginning } = init;
@@ -137,11 +137,11 @@ export class RunningNode {
     const { certificates, dataDir, etcd, electionMs, onApiConnection, events } = init;
     // Loaded on demand. Workers need no memory for the modules that sign certificates.
     const { ManagerRole } = await import("../manager/manager-role.ts");
-    const imageStore: ImageSource = {
-      save: async (...asked) => await running?.member.images.save(...asked),
+    const imageSource: ImageSource = {
+      read: async (request) => await running?.member.images.read(request),
     };
     const manager = new ManagerRole(
-      { ...components, imageStore },
+      { ...components, imageSource },
       {
         ...beginning,
         dataDir,

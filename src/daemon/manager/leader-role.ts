@@ -50,7 +50,7 @@ export interface LeaderComponents {
   readonly onAlone: () => void;
   /** Docker's plugins of this host. */
   readonly plugins: Plugins;
-  readonly imageStore: ImageSource;
+  readonly imageSource: ImageSource;
   /** IDs of the tasks that a node has announced as gone in the gossip. */
   readonly goneTasks: (nodeID: string) => readonly string[];
   /** Whether this manager's gossip has the node as alive. */
@@ -78,7 +78,7 @@ export class LeaderRole implements Startable {
   #members: ManagerMembers | undefined;
 
   constructor(components: LeaderComponents) {
-    const { store, clock, log, nodeID, plugins, others, goneTasks, imageStore } = components;
+    const { store, clock, log, nodeID, plugins, others, goneTasks, imageSource } = components;
     this.#components = components;
     this.dispatcher = new Dispatcher({
       store,
@@ -86,7 +86,7 @@ export class LeaderRole implements Startable {
       log,
       nodeID,
       plugins,
-      imageStore,
+      imageSource,
       goneTasks,
       isAliveInGossip: components.isAliveInGossip,
       onGone: () => this.gossipKeys.shutOut(),

@@ -65,7 +65,7 @@ export interface ManagerComponents {
   /** Docker's plugins of this host. */
   readonly plugins: Plugins;
   /** The images of this host's Engine. */
-  readonly imageStore: ImageSource;
+  readonly imageSource: ImageSource;
 }
 
 export interface ManagerInit extends ManagerStoreInit {

@@ -7,6 +7,7 @@ import type { FlowHandover } from "../../node/floating/flows/handover.ts";
 import { FakeProxy } from "../../node/proxy/testing/fake-proxy.ts";
 import { NO_PLUGINS } from "../../shared/plugins/testing/no-plugins.ts";
 import type { NodeComponents } from "../life/node-life.ts";
+import type { ManagerComponents } from "../manager/manager-role.ts";
 
 /** Floating addresses move without their connections. */
 const NO_HANDOVER: FlowHandover = {
@@ -24,10 +25,11 @@ export function fakeHostParts() {
     meters: new Meters(),
     plugins: NO_PLUGINS,
     imageStore: new FakeImages(),
+    imageSource: { read: async () => undefined },
     openProxy: () => new FakeProxy(),
     probes: quietProbes(),
     openFlows: () => NO_HANDOVER,
     ensureKeeper: async () => {},
     checkHost: async () => {},
-  } satisfies Partial<NodeComponents>;
+  } satisfies Partial<NodeComponents & ManagerComponents>;
 }

@@ -65,7 +65,7 @@ export interface DispatcherComponents {
   /** Docker's plugins of this host. */
   readonly plugins: Plugins;
   /** The images of this host's Engine. */
-  readonly imageStore: ImageSource;
+  readonly imageSource: ImageSource;
   /** A node has left the cluster. It knows the gossip's keys, so they must change. */
   readonly onGone?: () => void;
   /** IDs of the tasks that a node has announced as gone in the gossip. */
@@ -114,7 +114,7 @@ export class Dispatcher implements Startable {
     this.#logs = new LogBroker({ store, clock, sessionOf: (nodeID) => sessions.get(nodeID) });
     this.relays = new RelayBroker({ store, clock, sessionOf: (nodeID) => sessions.get(nodeID) });
     this.#usage = new UsageSurvey(clock);
-    const { imageStore: source, nodeID: ownID } = components;
+    const { imageSource: source, nodeID: ownID } = components;
     this.images = new ImageBroker({ store, clock, log, sessions, source, nodeID: ownID });
     this.#liveness = new NodeLiveness({
       clock,

@@ -25,7 +25,7 @@ import {
 } from "../../shared/protocol/gen/weft_pb.ts";
 import type { NodeCertificates } from "../../shared/protocol/host-certificates.ts";
 import type { ImageUses } from "../../shared/protocol/image-keys.ts";
-import type { KeptImage } from "../../shared/protocol/image-transfer.ts";
+import type { ImageRequest, KeptImage } from "../../shared/protocol/image-transfer.ts";
 import { toGrpcError } from "../../shared/protocol/rpc.ts";
 import { encodeCertificates } from "../../shared/protocol/wire/certificates.ts";
 import { encodeNetwork, encodeSubscription } from "../../shared/protocol/wire/objects.ts";
@@ -235,8 +235,9 @@ export class NodeSession {
     this.#send({ case: "keepImages", value: { question, images: [...images], uses } });
   }
 
-  askImage(transferId: string, imageId: string, prefersArchive: boolean): void {
-    this.#send({ case: "askImage", value: { transferId, imageId, prefersArchive } });
+  askImage(transferId: string, { imageID, isFirst, layerKeys }: ImageRequest): void {
+    const value = { transferId, imageId: imageID, isFirst, layerKeys: [...layerKeys] };
+    this.#send({ case: "askImage", value });
   }
 
   askUsage(question: number): void {

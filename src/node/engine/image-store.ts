@@ -1,13 +1,19 @@
 /** The Engine's images, for copies between nodes. */
 import type { PinnedImage } from "../../shared/cluster/objects.ts";
-import type { ImageSource } from "../../shared/protocol/image-transfer.ts";
+import type { BlobStore, ImageParts } from "./image-parts.ts";
 
-export interface ImageStore extends ImageSource {
+export interface ImageStore {
   /** The image with this name. Undefined if the Engine lacks it. */
   named(name: string): Promise<PinnedImage | undefined>;
   /** The Engine's own ID of an image of the cluster. Undefined if it lacks the image. */
   find(imageID: string): Promise<string | undefined>;
-  /** Loads an image. Rejects if the archive has another one. Never changes a tag of the user. */
+  /** The size of all the image's layers. Undefined if the Engine lacks the image. */
+  sizeOf(imageID: string): Promise<number | undefined>;
+  /** Adds those of the image's blobs that `blobs` lacks. Undefined if the Engine lacks the image. */
+  export(imageID: string, blobs: BlobStore, signal: AbortSignal): Promise<ImageParts | undefined>;
+  /** The layers that an archive for this Engine can leave out. */
+  layerKeys(): Promise<readonly string[]>;
+  /** Loads an image. The archive may lack the layers of the last `layerKeys`. Rejects if the archive has another one. Never changes a tag of the user. */
   load(image: PinnedImage, archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void>;
   /** Notes that the Engine's image `localID` is the cluster's image `imageID`. */
   recognize(imageID: string, localID: string): void;

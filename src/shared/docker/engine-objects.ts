@@ -187,7 +187,7 @@ export const decodeImage = decoder(
     RepoTags: texts,
     RepoDigests: texts,
     // From API version 1.53, with containerd's image store.
-    Identity: object({ Pull: list(json) }),
+    Identity: object({ Pull: list(object({ Repository: text })) }),
     Created: text,
     Architecture: text,
     Size: optionalNumber,
@@ -224,7 +224,7 @@ export const decodeLoadProgress = decoder(
   object({ stream: text, errorDetail: object({ message: optionalText }) }),
 );
 
-/** A line of `POST /images/create`. */
+/** A line of `POST /images/create`, or of a push. */
 export type PullProgress = ReturnType<typeof decodePullProgress>;
 export const decodePullProgress = decoder(
   object({

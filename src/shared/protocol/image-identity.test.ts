@@ -12,6 +12,14 @@ test("an image is from a registry only if its Engine has recorded that", () => {
   assert.equal(judge("sha256:id"), false);
 });
 
+test("an export to Weft does not make an image a registry's", () => {
+  const RepoDigests = ["127.0.0.1:40000/weft-export@sha256:manifest"];
+  const Identity = { Pull: [{ Repository: "127.0.0.1/weft-export" }] };
+  assert.equal(isFromRegistry(decodeImage({ Id: "sha256:id", RepoDigests, Identity })), false);
+  const own = ["127.0.0.1:5000/weft-exporter@sha256:manifest"];
+  assert.equal(isFromRegistry(decodeImage({ Id: "sha256:id", RepoDigests: own })), true);
+});
+
 test("an image matches its pin although one Engine hides the start interval", () => {
   const image = (Id: string, StartInterval?: number) =>
     decodeImage({ Id, Config: { Healthcheck: { Test: ["CMD", "true"], StartInterval } } });

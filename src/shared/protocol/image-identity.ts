@@ -2,6 +2,7 @@
 import { createHash } from "node:crypto";
 import type { PinnedImage } from "../cluster/objects.ts";
 import type { DockerImage } from "../docker/engine-objects.ts";
+import { isExportName } from "../docker/export-names.ts";
 
 export function identityOf(image: DockerImage): PinnedImage {
   return { id: image.Id, content: contentOf(image), architecture: image.Architecture };
@@ -26,7 +27,10 @@ export function isPinned(
 
 /** Whether the Engine knows that the image is in a registry. With containerd's store, Engines before 29.2 never do. */
 export function isFromRegistry(image: DockerImage): boolean {
-  return hasRegistryDigest(image) || image.Identity.Pull.length > 0;
+  return (
+    hasRegistryDigest(image) ||
+    image.Identity.Pull.some(({ Repository }) => !isExportName(Repository))
+  );
 }
 
 /** Whether the classic store has the image from a registry. containerd's store lists each image's own ID as its digest. */
@@ -34,7 +38,7 @@ export function hasRegistryDigest({
   Id,
   RepoDigests,
 }: Pick<DockerImage, "Id" | "RepoDigests">): boolean {
-  return RepoDigests.some((name) => !name.endsWith(`@${Id}`));
+  return RepoDigests.some((name) => !name.endsWith(`@${Id}`) && !isExportName(name));
 }
 
 /**

@@ -2,32 +2,37 @@
  * Images between nodes (docs/internals/decisions/0025). Each transfer is one HTTP request on its own connection to the leader's
  * port. A node that needs an image sends `GET /IMAGE_ID?attempt=N`. A node that was asked for one sends `PUT /TRANSFER_ID`.
  */
-import type { Readable } from "node:stream";
 import type { PinnedImage } from "../cluster/objects.ts";
 import type { ImageUses } from "./image-keys.ts";
 
 /** The ALPN name. */
 export const IMAGE_PROTOCOL = "weft-image";
-/** The header with the image's size in the Engine, which is close to that of its archive. */
+/** The header with the approximate size of the archive. */
 export const SIZE_HEADER = "x-weft-size";
+/** The header of a GET with the keys of the node's layers (layer-keys.ts), separated by commas. */
+export const LAYERS_HEADER = "x-weft-layers";
 /** The status of a leader that has its maximum of transfers. The node asks again. */
 export const BUSY_STATUS = 429;
 /** A transfer without a byte for this long is cut. An Engine is silent while it prepares or unpacks an archive. */
 export const SILENT_MS_MAX = 600_000;
 
-/** An image in the format of `docker save`, without tags. */
+/** An image in the format of `docker save`, without tags. It may lack the layers that its receiver has. */
 export interface ImageArchive {
-  readonly stream: Readable;
+  readonly chunks: AsyncIterable<Uint8Array>;
   readonly sizeBytes: number;
 }
 
+export interface ImageRequest {
+  readonly imageID: string;
+  /** Whether this is the receiver's first attempt. */
+  readonly isFirst: boolean;
+  /** The layers that the receiver has. */
+  readonly layerKeys: readonly string[];
+}
+
 export interface ImageSource {
-  /** Undefined if the source lacks the image. `prefersArchive`: a node reads its archive instead of its Engine. */
-  save(
-    imageID: string,
-    signal: AbortSignal,
-    prefersArchive?: boolean,
-  ): Promise<ImageArchive | undefined>;
+  /** Undefined if the source lacks the image. */
+  read(request: ImageRequest): Promise<ImageArchive | undefined>;
 }
 
 export interface KeptImage extends PinnedImage {
@@ -46,7 +51,7 @@ export interface ImageHandler {
   /** Replaces the list of the images that services need. `report` gets those that the node has, at each change. */
   keep(images: readonly KeptImage[], report: (held: ImageReport) => void, uses?: ImageUses): void;
   /** Sends an image to the leader, which passes it on. */
-  send(transferID: string, imageID: string, prefersArchive: boolean): void;
+  send(transferID: string, request: ImageRequest): void;
 }
 
 /** Zero if the header is absent or invalid. */

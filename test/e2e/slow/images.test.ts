@@ -1,11 +1,12 @@
 /** Images without a registry, between Engines with both kinds of image store. */
 import assert from "node:assert/strict";
-import { existsSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, statSync, writeFileSync } from "node:fs";
 import { after, before, describe, it } from "node:test";
 import type { Host } from "../../../src/lab/host.ts";
 import { Lab } from "../../../src/lab/lab.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
+import { receivedBytes } from "../../support/received-bytes.ts";
 import { Swarm, weft } from "../../support/swarm.ts";
 
 const EXAMPLE = "docker build -t app .\ndocker service create --name app --replicas 3 app";
@@ -17,6 +18,9 @@ services:
 const ENV = { DOCKER_HOST: "unix:///run/weft.sock", DOCKER_BUILDKIT: "0" };
 const ARCHIVES = "/var/lib/weft/agent/images";
 const WAIT_MS = 240_000;
+const LAYER_BYTES = 4_000_000;
+/** For the managers' own traffic. The base image, which each host has, is larger even if compressed. */
+const SPARE_BYTES = 900_000;
 
 describe("images without a registry", { skip: (await labUnavailable()) ?? false }, () => {
   let swarm: Swarm;
@@ -54,8 +58,8 @@ describe("images without a registry", { skip: (await labUnavailable()) ?? false 
   };
   const archived = (...imageIDs: string[]) => {
     const hasTwo = (id: string) =>
-      swarm.hosts.filter((host) => archivesOn(host).includes(`${id.trim().slice(7)}.tar`)).length >=
-      2;
+      swarm.hosts.filter((host) => archivesOn(host).includes(`${id.trim().slice(7)}.json`))
+        .length >= 2;
     return until(() => imageIDs.every(hasTwo), { what: "two archives", timeoutMs: WAIT_MS });
   };
   const pruneAll = () =>
@@ -143,7 +147,7 @@ describe("images without a registry", { skip: (await labUnavailable()) ?? false 
     await runs("shop_web", "three", "n1 n2 n3");
   });
 
-  it("a prune leaves the tag of a running image, also after version 0.3.0 has marked it", async () => {
+  it("a prune leaves the tag of a running image, also if it had a mark", async () => {
     const imageID = (await idOf(builder, "app")).trim();
     const mark = `weft.invalid/kept:${imageID.slice(7)}`;
     await builder.engineOk(["tag", "app", mark]);
@@ -215,13 +219,73 @@ describe("images without a registry", { skip: (await labUnavailable()) ?? false 
     await worker.loadImages(["busybox"]);
   });
 
-  it("a service survives the loss of the host that built and ran it", async () => {
+  it("an image without a name stays on its builder", async () => {
+    for (const host of [builder, swarm.manager]) await host.loadImages(["busybox"]);
+    await build(builder, "nameless", "nameless");
+    const imageID = (await idOf(builder, "nameless")).trim();
+    await builder.engineOk(["tag", "busybox", "nameless"]);
+    await builder.dockerOk(["service", "create", "-d", "--name=nameless", "--replicas=0", imageID]);
+    await archived(imageID);
+    await swarm.remove("nameless");
+    assert.equal(await builder.engineOk(["inspect", "-f", "{{.RepoTags}}", imageID]), "[]\n");
+  });
+
+  it("only new layers travel and are stored, from each kind of store to each", async () => {
     await swarm.docker("node", "promote", "n2");
     const isManager = async () => {
       const states = await swarm.docker("node", "ls", "--format", "{{.ManagerStatus}}");
       return states.match(/Leader|Reachable/g)?.length === 3;
     };
     await until(isManager, { what: "three managers", timeoutMs: WAIT_MS });
+    const storedOn = (host: Host) =>
+      archivesOn(host).reduce(
+        (sum, name) => sum + statSync(host.path(`${ARCHIVES}/${name}`)).size,
+        0,
+      );
+    for (const source of [builder, worker]) {
+      const [name, others] = [
+        `large-${source.name}`,
+        swarm.hosts.filter((host) => host !== source),
+      ];
+      /** Resolves with the bytes that each other host has received. */
+      const ship = async (version: string, ...command: string[]) => {
+        writeContext(source, version);
+        await sh(source, `sed -i '1a RUN head -c ${LAYER_BYTES} /dev/urandom >/data' Dockerfile`);
+        await sh(source, `docker build -t ${name} .`);
+        const before = await Promise.all(others.map(receivedBytes));
+        await source.dockerOk(["service", ...command, "-d", name]);
+        await runs(name, version, "n1 n2 n3");
+        await archived(await idOf(source, name));
+        const after = await Promise.all(others.map(receivedBytes));
+        return after.map((bytes, at) => bytes - (before[at] ?? 0));
+      };
+      const isLeader = async (host: Host) =>
+        (await host.dockerOk(["node", "inspect", "-f", "{{.ManagerStatus.Leader}}", "self"])) ===
+        "true\n";
+      const create = ["create", `--name=${name}`, "--mode=global", "--update-parallelism=0"];
+      const first = await ship("one", ...create);
+      for (const [at, host] of others.entries()) {
+        // The leader passes the other host's copy on.
+        const beyond = (first[at] ?? 0) - LAYER_BYTES * ((await isLeader(host)) ? 2 : 1);
+        assert.ok(beyond > 0 && beyond < SPARE_BYTES, `${host.name} got ${beyond} more bytes`);
+      }
+      const stored = storedOn(source);
+      const second = await ship("two", "update", "--force");
+      assert.ok(Math.max(...second) < SPARE_BYTES, `the hosts got ${second.join()} bytes`);
+      assert.ok(stored > LAYER_BYTES && storedOn(source) < stored + 20_000);
+      await swarm.remove(name);
+      await until(() => swarm.hosts.flatMap(archivesOn).length === 0, { what: "no archives" });
+    }
+    for (const host of swarm.hosts) {
+      const isClean = async () =>
+        !(await host.engineOk(["images", "--format={{.Repository}}:{{.Tag}}"])).includes(
+          "weft-export:latest",
+        );
+      await until(isClean, { what: "the tags of exports to be gone" });
+    }
+  });
+
+  it("a service survives the loss of the host that built and ran it", async () => {
     await build(worker, "solo", "four");
     const create = [
       "service",

@@ -206,7 +206,7 @@ describe("the releases of an app", { skip }, () => {
   step(
     "a rollback needs neither the project nor a build, also after a prune of every node",
     async () => {
-      const isKept = (name: string) => name.endsWith(".tar");
+      const isKept = (name: string) => name.endsWith(".json");
       // The builds of the good releases 1, 2 and 6, and the database's image, on two nodes each.
       await until(() => archives().filter(isKept).length >= 8, { what: "the archives", ...WAIT });
       for (const host of swarm.hosts) await host.engineOk(["system", "prune", "-af"], WAIT);

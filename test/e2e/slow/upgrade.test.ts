@@ -1,7 +1,7 @@
 /** A running cluster goes from the previous release to this version and back, one node after the other. */
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
-import { appendFileSync } from "node:fs";
+import { appendFileSync, existsSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { REPOSITORY } from "../../../src/lab/directories.ts";
@@ -41,6 +41,7 @@ test("a cluster is upgraded and downgraded without a lost request, object or fil
     return tasks.map(({ id }) => id).sort();
   };
   const tasks = await lasting();
+  const runArchived = await keepOnlyAsArchive(swarm);
   const writers = (await swarm.running("db")).map(nameOf);
   // The manager is replaced first, so it works with an older worker, and later with a newer one.
   const moveTo = async (next: string, { backupFor }: { readonly backupFor: string }) => {
@@ -52,14 +53,16 @@ test("a cluster is upgraded and downgraded without a lost request, object or fil
       await replaceWriter(swarm, writers);
       await rewriteProtected(swarm);
       await execOnWorker(swarm);
+      await copyToWorker(swarm);
     }
-    const names = ["backend", "db", "later", "password", "settings", "shop", "web"];
+    const names = ["backend", "db", "kept", "later", "password", "settings", "shop", "web"];
     assert.deepEqual(await namesOf(swarm), [...names, "wiki", "writers"]);
     for (const host of swarm.hosts) await reservesOwnAddress(host);
     await restoresBackup(swarm, { by: next, with: backupFor });
   };
   await unharmed([swarm.client()], urls, async () => {
     await moveTo(PRESENT, { backupFor: program });
+    await runArchived();
     await moveTo(program, { backupFor: PRESENT });
   });
   assert.deepEqual(await lasting(), tasks, "no task is replaced");
@@ -110,6 +113,41 @@ async function replaceWriter(swarm: Swarm, writers: string[]): Promise<void> {
     return true;
   };
   await until(hasAll, { what: "the volume to have all names" });
+}
+
+/** Resolves with the ID of a new image of the manager. */
+async function commit({ manager }: Swarm, name: string): Promise<string> {
+  const container = (await manager.engineOk(["create", "busybox", "true"])).trim();
+  const settings = ["--change", `LABEL build=${randomUUID()}`];
+  const imageID = await manager.engineOk(["commit", ...settings, container, name]);
+  await manager.engineOk(["rm", container]);
+  return imageID.trim();
+}
+
+/** The worker runs an image that only the manager has. */
+async function copyToWorker(swarm: Swarm): Promise<void> {
+  await commit(swarm, "copied");
+  const job = ["--mode=replicated-job", "--constraint=node.role==worker"];
+  await swarm.docker("service", "create", "--detach", "--name=copied", ...job, "copied");
+  const isDone = async () => (await swarm.tasks("copied"))[0]?.Status.State === "complete";
+  await until(isDone, { what: "the job with the copied image" });
+  await swarm.remove("copied");
+}
+
+/** Removes a service's image from both Engines, once both nodes have its archive. The result runs it on both. */
+async function keepOnlyAsArchive(swarm: Swarm): Promise<() => Promise<void>> {
+  const imageID = await commit(swarm, "kept");
+  const sleeps = ["--stop-signal=SIGKILL", "kept", "sleep", "100000"];
+  await swarm.docker("service", "create", "-d", "--name=kept", "--replicas=0", ...sleeps);
+  const archive = `/var/lib/weft/agent/images/${imageID.slice("sha256:".length)}.tar`;
+  await until(() => swarm.hosts.every((host) => existsSync(host.path(archive))), {
+    what: "the archives",
+  });
+  for (const host of swarm.hosts) await host.engineOk(["rmi", "--force", imageID]);
+  return async () => {
+    await swarm.docker("service", "scale", "-d", "kept=2");
+    await swarm.converged("kept");
+  };
 }
 
 async function execOnWorker({ manager }: Swarm): Promise<void> {

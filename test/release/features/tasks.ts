@@ -48,7 +48,7 @@ export const TASKS: Features = {
     );
     await cluster.create("copied", `${ON_N2} ${SLEEP.replace("busybox", "own")}`);
     assert.equal(await n2.sh(`${IN_TASK} ls /own`), "/own");
-    for (const host of cluster.hosts) await host.shows("ls /var/lib/weft/agent/images", /\.tar$/m);
+    for (const host of cluster.hosts) await host.shows("ls /var/lib/weft/agent/images", /\.json$/m);
   },
 
   async "a manager reaches a task on another node, and measures it"(cluster) {

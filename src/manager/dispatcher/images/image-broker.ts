@@ -16,7 +16,9 @@ import { createServer } from "../../../base/net/node-http.ts";
 import {
   BUSY_STATUS,
   type ImageArchive,
+  type ImageRequest,
   type ImageSource,
+  LAYERS_HEADER,
   SILENT_MS_MAX,
   SIZE_HEADER,
   sizeIn,
@@ -44,7 +46,7 @@ export interface ImageBrokerComponents {
 }
 
 interface Transfer {
-  readonly imageID: string;
+  readonly request: ImageRequest;
   readonly receiverID: string;
   /** The number of the receiver's failed attempts. */
   readonly attempt: number;
@@ -69,7 +71,8 @@ export class ImageBroker {
     this.#components = components;
     this.providers = new ImageProviders({
       ...components,
-      isBeingCopied: (id) => [...this.#transfers.values()].some(({ imageID }) => imageID === id),
+      isBeingCopied: (id) =>
+        [...this.#transfers.values()].some(({ request }) => request.imageID === id),
     });
     this.#server = createServer({ requestTimeout: 0 }, (request, response) => {
       const nodeID = this.#callers.get(request.socket) ?? "";
@@ -102,7 +105,7 @@ export class ImageBroker {
 
   async #serve(
     receiverID: string,
-    { url = "" }: IncomingMessage,
+    { url = "", headersDistinct }: IncomingMessage,
     response: ServerResponse,
   ): Promise<void> {
     const [imageID = "", query] = url.slice(1).split("?", 2);
@@ -112,11 +115,13 @@ export class ImageBroker {
     try {
       this.#authorize(receiverID, imageID);
       if (this.#isBusy(receiverID)) return void response.writeHead(BUSY_STATUS).end();
-      const transfer = { imageID, receiverID, attempt, signal: closed.signal };
+      const layerKeys = headersDistinct[LAYERS_HEADER]?.[0]?.split(",") ?? [];
+      const request = { imageID, isFirst: attempt === 0, layerKeys };
+      const transfer = { request, receiverID, attempt, signal: closed.signal };
       this.#transfers.set(transferID, transfer);
-      const { stream, sizeBytes } = await this.#open(transferID, transfer);
+      const { chunks, sizeBytes } = await this.#open(transferID, transfer);
       response.writeHead(200, { [SIZE_HEADER]: sizeBytes }).flushHeaders();
-      await pipeline(stream, response);
+      await pipeline(chunks, response);
     } catch (error) {
       this.#components.log.debug("an image was not passed on", { nodeID: receiverID, error });
       if (response.headersSent) response.destroy();
@@ -138,12 +143,13 @@ export class ImageBroker {
   }
 
   /**
-   * The first attempt takes a node with an archive, so that no Engine saves the image again. Further ones take all providers
+   * The first attempt takes a node with an archive, so that no Engine exports the image again. Further ones take all providers
    * in turn. The leader comes first, which saves a hop.
    */
   async #open(transferID: string, transfer: Transfer): Promise<ImageArchive> {
     const { nodeID: leaderID, source } = this.#components;
-    const { imageID, receiverID, attempt, signal } = transfer;
+    const { request, receiverID, attempt } = transfer;
+    const { imageID } = request;
     const isSender = ({ nodeID }: ImageSession) => nodeID !== receiverID;
     const isOther = ({ nodeID }: ImageSession) => nodeID !== leaderID;
     const archivers = attempt === 0 ? this.providers.archivers(imageID).filter(isSender) : [];
@@ -151,15 +157,18 @@ export class ImageBroker {
     if (archiver !== undefined) return await this.#ask(archiver, transferID, transfer);
     const others = this.providers.of(imageID).filter(isSender).filter(isOther);
     const turn = Math.max(attempt - 1, 0) % (others.length + 1);
+    let reason = "";
     if (turn === 0 && receiverID !== leaderID) {
-      const own = await source.save(imageID, signal, attempt === 0).catch(() => undefined);
+      const own = await source.read(request).catch((error: unknown) => {
+        reason = `: ${messageOf(error)}`;
+      });
       if (own !== undefined) return own;
     }
     // If the leader lacks the image, its turn goes to the last node.
     const provider = others.at(turn - 1);
     if (provider !== undefined) return await this.#ask(provider, transferID, transfer);
     if (this.providers.of(imageID).some(isSender))
-      throw new UnavailableError("the leading manager cannot read the image");
+      throw new UnavailableError(`the leading manager cannot read the image${reason}`);
     if (this.providers.isIncomplete)
       throw new UnavailableError("a node has not reported its images");
     throw new NotFoundError("no registry and no reachable node has it");
@@ -172,7 +181,7 @@ export class ImageBroker {
   ): Promise<ImageArchive> {
     const { promise, resolve } = Promise.withResolvers<ImageArchive>();
     transfer.asked = { nodeID: provider.nodeID, resolve };
-    provider.askImage(transferID, transfer.imageID, transfer.attempt === 0);
+    provider.askImage(transferID, transfer.request);
     if (await within(this.#components.clock, ANSWER_MS_MAX, promise)) return await promise;
     throw new UnavailableError("the node with the image does not answer");
   }
@@ -184,7 +193,7 @@ export class ImageBroker {
     }
     transfer.signal.addEventListener("abort", () => request.complete || request.socket.destroy());
     request.once("end", () => response.end());
-    transfer.asked.resolve({ stream: request, sizeBytes: sizeIn(request.headers) });
+    transfer.asked.resolve({ chunks: request, sizeBytes: sizeIn(request.headers) });
     transfer.asked = undefined;
   }
 }

@@ -1,18 +1,21 @@
-/** Has the Engine save an image once, for the node's archive and for all transfers that ask meanwhile. */
-import { Readable } from "node:stream";
+/** Has the Engine export an image once, for the node's archive and for all transfers that ask meanwhile. */
+import { type Clock, within } from "../../../base/clock.ts";
 import { NotFoundError } from "../../../base/errors.ts";
-import type { ImageArchive, ImageSource } from "../../../shared/protocol/image-transfer.ts";
+import type { ImageArchive, ImageRequest } from "../../../shared/protocol/image-transfer.ts";
+import type { ImageStore } from "../../engine/image-store.ts";
 import type { ImageArchives } from "./image-archives.ts";
 
+/** The leader waits 10 s for a transfer to begin. After this time it begins with an estimated size. */
+const EXACT_SIZE_MS = 5_000;
+
 export interface ArchiveWritesComponents {
-  readonly store: ImageSource;
+  readonly store: Pick<ImageStore, "sizeOf" | "export">;
   readonly archives: ImageArchives;
-  readonly onWritten: (imageID: string) => void;
+  readonly clock: Clock;
+  readonly onEnded: (imageID: string, isWritten: boolean) => void;
 }
 
 interface Write {
-  /** Undefined if the Engine lacks the image. */
-  readonly saved: Promise<ImageArchive | undefined>;
   readonly done: Promise<void>;
   readonly abort: AbortController;
 }
@@ -31,17 +34,23 @@ export class ArchiveWrites {
     if (!this.#components.archives.has(imageID)) await this.#writeOf(imageID).done;
   }
 
-  /** Undefined if the node lacks the image. Only the stream waits for the archive, because the leader expects a prompt answer. */
-  async read(imageID: string): Promise<ImageArchive | undefined> {
-    const { archives } = this.#components;
-    if (archives.has(imageID)) return await archives.read(imageID);
-    const { saved, done } = this.#writeOf(imageID);
+  /** Undefined if the node lacks the image. */
+  async read({ imageID, isFirst, layerKeys }: ImageRequest): Promise<ImageArchive | undefined> {
+    const { archives, store, clock } = this.#components;
+    const read = () => archives.read(imageID, layerKeys);
+    if (isFirst && archives.has(imageID)) return read();
+    // After a failed transfer the archive may be damaged, so the Engine renews it.
+    const sizeBytes = await store.sizeOf(imageID);
+    if (sizeBytes === undefined) return read();
+    const written = this.#writeOf(imageID).done.catch((error: unknown) => {
+      if (!archives.has(imageID)) throw error;
+    });
+    if (await within(clock, EXACT_SIZE_MS, written)) return read();
     async function* chunks(): AsyncIterable<Uint8Array> {
-      await done;
-      yield* existing(await archives.read(imageID)).stream;
+      await written;
+      yield* existing(read()).chunks;
     }
-    const archive = await saved;
-    return archive && { ...archive, stream: Readable.from(chunks(), { objectMode: false }) };
+    return { chunks: chunks(), sizeBytes };
   }
 
   /** Aborts all other writes. */
@@ -52,24 +61,23 @@ export class ArchiveWrites {
   #writeOf(imageID: string): Write {
     const known = this.#writes.get(imageID);
     if (known !== undefined) return known;
-    const { store, archives, onWritten } = this.#components;
+    const { store, archives, onEnded } = this.#components;
     const abort = new AbortController();
-    const saved = store.save(imageID, abort.signal);
-    const done = saved
-      .then((archive) => archives.write(imageID, existing(archive)))
+    const done = archives
+      .write(imageID, async (blobs) => existing(await store.export(imageID, blobs, abort.signal)))
       .finally(() => this.#writes.delete(imageID));
     // The callers report a failure, and all of them may have left.
     done.then(
-      () => onWritten(imageID),
-      () => {},
+      () => onEnded(imageID, true),
+      () => onEnded(imageID, false),
     );
-    const write = { saved, done, abort };
+    const write = { done, abort };
     this.#writes.set(imageID, write);
     return write;
   }
 }
 
-function existing(archive: ImageArchive | undefined): ImageArchive {
-  if (archive === undefined) throw new NotFoundError("the image was removed");
-  return archive;
+function existing<T>(found: T | undefined): T {
+  if (found === undefined) throw new NotFoundError("the image was removed");
+  return found;
 }

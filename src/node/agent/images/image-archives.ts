@@ -1,87 +1,116 @@
-/** Images as files in the node's data directory, where no prune of the Engine reaches them. */
-import { createReadStream, existsSync } from "node:fs";
-import { open, readdir, rename, rm, stat, statfs, writeFile } from "node:fs/promises";
+/**
+ * Images as files in the node's data directory, where no prune of the Engine reaches them. An image's archive is a list of
+ * blobs, `ID.json`. Images share their blobs.
+ */
+import { existsSync, statSync } from "node:fs";
+import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
-import { makePrivateDirectory } from "../../../base/disk/files.ts";
-import { SystemError } from "../../../base/errors.ts";
-import { bytesText } from "../../../base/text/byte-size.ts";
+import * as v from "valibot";
+import { type FileFormat, formatFields, readFormatted } from "../../../base/disk/file-format.ts";
+import { readIfPresent, replaceFile, syncEntries } from "../../../base/disk/files.ts";
+import { Serial } from "../../../base/serial.ts";
 import type { ImageArchive } from "../../../shared/protocol/image-transfer.ts";
+import {
+  type BlobStore,
+  blobsOf,
+  type ImageParts,
+  ImagePartsSchema,
+} from "../../engine/image-parts.ts";
+import { archiveOf } from "./archive-stream.ts";
+import { BlobFiles, chunksOf, fileNameOf } from "./blob-files.ts";
 
-/** An archive that would leave less free space is not written. A manager's store is on the same disk. */
-const FREE_BYTES_MIN = 512 * 2 ** 20;
-/** Each read costs a turn of another thread, so the default of 64 KiB would be slow. */
-const READ_BYTES = 2 ** 20;
-const IMAGE_ID = /^sha256:([0-9a-f]{64})$/;
-const FILE_NAME = /^([0-9a-f]{64})\.tar$/;
+const FORMAT: FileFormat = { current: 1, since: "0.9.0", migrations: [] };
+/** `ID.tar` is the earlier format: the whole output of `docker save`. It is only read. */
+const ARCHIVE_NAME = /^([0-9a-f]{64})\.(?:json|tar)$/;
 
 export class ImageArchives {
   readonly #directory: string;
-  /** The expected sizes of the files that are being written, by their names. */
-  readonly #unfinished = new Map<string, number>();
+  readonly #blobs: BlobFiles;
+  /** Writes take turns, so that a layer of two new images is exported once. */
+  readonly #turns = new Serial();
+  /** The writes that run or wait. */
+  #writes = 0;
 
   constructor(directory: string) {
     this.#directory = directory;
+    this.#blobs = new BlobFiles(directory);
   }
 
-  /** Removes all other archives, and the remains of a crash. Resolves with the IDs of those that stay. */
+  /**
+   * Removes the files that no needed image has, and the remains of a crash. During a write it removes nothing, because
+   * the new image may have any blob. Resolves with the IDs of the needed images that have a complete archive.
+   */
   async retain(isNeeded: (imageID: string) => boolean): Promise<ReadonlySet<string>> {
-    const retained = new Set<string>();
-    for (const name of existsSync(this.#directory) ? await readdir(this.#directory) : []) {
-      const imageID = name.replace(FILE_NAME, "sha256:$1");
-      if (isNeeded(imageID)) retained.add(imageID);
-      else if (!this.#unfinished.has(name)) await rm(join(this.#directory, name), { force: true });
-    }
-    return retained;
+    if (this.#writes > 0) return (await this.#survey(isNeeded)).complete;
+    return await this.#turns.run(async () => {
+      const { complete, surplus } = await this.#survey(isNeeded);
+      for (const name of surplus) await rm(join(this.#directory, name), { force: true });
+      return complete;
+    });
   }
 
   has(imageID: string): boolean {
-    return existsSync(join(this.#directory, fileNameOf(imageID)));
+    return this.read(imageID) !== undefined;
   }
 
-  /** Undefined if the node has no archive of the image. */
-  async read(imageID: string): Promise<ImageArchive | undefined> {
-    const path = join(this.#directory, fileNameOf(imageID));
-    if (!existsSync(path)) return undefined;
-    const { size } = await stat(path);
-    // A reader may fail before it begins. The stream must then not report its errors to nobody.
-    return {
-      stream: createReadStream(path, { highWaterMark: READ_BYTES }).on("error", () => {}),
-      sizeBytes: size,
-    };
+  /** Undefined if the node has no complete archive of the image. Leaves out the layers of `layerKeys`. */
+  read(imageID: string, layerKeys: readonly string[] = []): ImageArchive | undefined {
+    const parts = this.#partsOf(imageID);
+    if (parts !== undefined && blobsOf(parts).every((blob) => this.#blobs.has(blob))) {
+      return archiveOf(parts, this.#blobs, layerKeys);
+    }
+    const path = this.#pathOf(imageID, "tar");
+    const sizeBytes = statSync(path, { throwIfNoEntry: false })?.size;
+    return sizeBytes === undefined ? undefined : { chunks: chunksOf(path), sizeBytes };
   }
 
-  /** The archive is complete and on the disk when it resolves. */
-  async write(imageID: string, { stream, sizeBytes }: ImageArchive): Promise<void> {
-    const name = fileNameOf(imageID);
-    const path = join(this.#directory, name);
-    makePrivateDirectory(this.#directory);
-    this.#unfinished.set(`${name}.new`, sizeBytes);
+  /** `fill` adds the image's blobs. The archive is complete and on the disk when it resolves. */
+  async write(imageID: string, fill: (blobs: BlobStore) => Promise<ImageParts>): Promise<void> {
+    const path = this.#pathOf(imageID, "json");
+    this.#writes += 1;
     try {
-      await this.#checkRoom();
-      await writeFile(`${path}.new`, stream, { mode: 0o600, flush: true });
-      await rename(`${path}.new`, path);
-      await using directory = await open(this.#directory);
-      await directory.sync();
+      await this.#turns.run(async () => {
+        const parts = await fill(this.#blobs);
+        await syncEntries(this.#directory);
+        await replaceFile(path, JSON.stringify({ ...formatFields(FORMAT), ...parts }));
+        await rm(this.#pathOf(imageID, "tar"), { force: true });
+      });
     } finally {
-      this.#unfinished.delete(`${name}.new`);
-      await rm(`${path}.new`, { force: true });
+      this.#writes -= 1;
     }
   }
 
-  /** The disk needs room for all unfinished archives together. */
-  async #checkRoom(): Promise<void> {
-    const needed = [...this.#unfinished.values()].reduce((sum, one) => sum + one, FREE_BYTES_MIN);
-    const { bavail, bsize } = await statfs(this.#directory);
-    const free = bavail * bsize;
-    if (free >= needed) return;
-    throw new SystemError(
-      `the disk of ${this.#directory} has ${bytesText(free)} free, and needs ${bytesText(needed)}`,
-    );
+  async #survey(isNeeded: (imageID: string) => boolean) {
+    const names = existsSync(this.#directory) ? await readdir(this.#directory) : [];
+    const imageIDs = names.map((name) => name.replace(ARCHIVE_NAME, "sha256:$1")).filter(isNeeded);
+    const needed = new Set(imageIDs.flatMap((imageID) => this.#namesOf(imageID)));
+    return {
+      complete: new Set(imageIDs.filter((imageID) => this.has(imageID))),
+      surplus: names.filter((name) => !needed.has(name)),
+    };
   }
-}
 
-function fileNameOf(imageID: string): string {
-  const digest = IMAGE_ID.exec(imageID)?.[1];
-  if (digest === undefined) throw new SystemError(`${JSON.stringify(imageID)} is no image ID`);
-  return `${digest}.tar`;
+  #namesOf(imageID: string): readonly string[] {
+    const parts = this.#partsOf(imageID);
+    const blobs = parts === undefined ? [] : blobsOf(parts);
+    const names = blobs.map(({ digest }) => fileNameOf(digest, "blob"));
+    return [fileNameOf(imageID, "json"), fileNameOf(imageID, "tar"), ...names];
+  }
+
+  /** A damaged list counts as missing, and the next write replaces it. */
+  #partsOf(imageID: string): ImageParts | undefined {
+    const path = this.#pathOf(imageID, "json");
+    const text = readIfPresent(path);
+    if (text === undefined) return undefined;
+    try {
+      return v.parse(ImagePartsSchema, readFormatted(path, text, FORMAT));
+    } catch (error) {
+      if (error instanceof SyntaxError || v.isValiError(error)) return undefined;
+      throw error;
+    }
+  }
+
+  #pathOf(imageID: string, extension: "json" | "tar"): string {
+    return join(this.#directory, fileNameOf(imageID, extension));
+  }
 }

@@ -6,12 +6,20 @@ import { type Clock, delay } from "../../../base/clock.ts";
 import { messageOf, NotFoundError, SystemError, UnavailableError } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
 import { request as httpRequest } from "../../../base/net/node-http.ts";
+import type { Serial } from "../../../base/serial.ts";
 import type { ImageCopy, PinnedImage } from "../../../shared/cluster/objects.ts";
-import { BUSY_STATUS, SILENT_MS_MAX, sizeIn } from "../../../shared/protocol/image-transfer.ts";
+import {
+  BUSY_STATUS,
+  LAYERS_HEADER,
+  SILENT_MS_MAX,
+  sizeIn,
+} from "../../../shared/protocol/image-transfer.ts";
 import type { ImageStore } from "../../engine/image-store.ts";
 
 /** After so many failed transfers the image counts as unavailable. The pauses between them add up to 13 s. */
 const ATTEMPTS_MAX = 7;
+/** Later attempts ask for all layers, in case the Engine cannot use those that it has. */
+const SPARING_ATTEMPTS = 2;
 /** The pause after the first failure. It doubles. */
 const RETRY_MS = 200;
 const BUSY_RETRY_MS = 1_000;
@@ -31,6 +39,8 @@ export interface ImageFetchComponents {
   readonly log: Logger;
   /** Undefined without a session. */
   readonly leader: () => LeaderLink | undefined;
+  /** The node's transfers take turns, so that a layer of two new images travels once. */
+  readonly turns: Serial;
 }
 
 export interface ImageFetchInit {
@@ -44,14 +54,14 @@ export async function fetchImage(
   image: PinnedImage,
   { signal, onProgress }: ImageFetchInit,
 ): Promise<void> {
-  const { clock, log } = components;
+  const { clock, log, turns } = components;
   for (let attempt = 0; ; ) {
     const leader = components.leader();
     if (leader === undefined) throw new UnavailableError("the image waits for a leading manager");
     const init = { attempt, onProgress, signal: AbortSignal.any([signal, leader.signal]) };
     let pauseMs = BUSY_RETRY_MS;
     try {
-      if ((await transfer(components, leader, image, init)) === "loaded") return;
+      if ((await turns.run(() => transfer(components, leader, image, init))) === "loaded") return;
     } catch (cause) {
       signal.throwIfAborted();
       if (cause instanceof NotFoundError) throw cause;
@@ -71,9 +81,12 @@ async function transfer(
   image: PinnedImage,
   { attempt, signal, onProgress }: ImageFetchInit & { readonly attempt: number },
 ): Promise<"loaded" | "busy"> {
+  signal.throwIfAborted();
+  const layerKeys = attempt < SPARING_ATTEMPTS ? await store.layerKeys() : [];
   const socket = await leader.connect();
   try {
-    const request = requestOn(socket, "GET", `/${image.id}?attempt=${attempt}`, signal).end();
+    const request = requestOn(socket, "GET", `/${image.id}?attempt=${attempt}`, signal);
+    request.setHeader(LAYERS_HEADER, layerKeys.join()).end();
     const [answer] = (await once(request, "response")) as [IncomingMessage];
     if (answer.statusCode === BUSY_STATUS) return "busy";
     if (answer.statusCode !== 200) {

@@ -6,6 +6,7 @@ import type { PinnedImage } from "../../../shared/cluster/objects.ts";
 import type {
   ImageArchive,
   ImageReport,
+  ImageRequest,
   KeptImage,
 } from "../../../shared/protocol/image-transfer.ts";
 import type { ImageStore } from "../../engine/image-store.ts";
@@ -50,8 +51,8 @@ export class KeptImages {
     this.#components = components;
     this.#writes = new ArchiveWrites({
       ...components,
-      onWritten: (imageID) => {
-        log.info("an archive of an image was written", { imageID });
+      onEnded: (imageID, isWritten) => {
+        if (isWritten) log.info("an archive of an image was written", { imageID });
         this.markDirty();
       },
     });
@@ -74,8 +75,8 @@ export class KeptImages {
   }
 
   /** The image's archive, which is written first if only the Engine has the image. */
-  read(imageID: string): Promise<ImageArchive | undefined> {
-    return this.#writes.read(imageID);
+  read(request: ImageRequest): Promise<ImageArchive | undefined> {
+    return this.#writes.read(request);
   }
 
   markDirty(): void {

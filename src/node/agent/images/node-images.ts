@@ -2,12 +2,14 @@
 import { once } from "node:events";
 import { pipeline } from "node:stream/promises";
 import { isTemporary } from "../../../base/errors.ts";
+import { Serial } from "../../../base/serial.ts";
 import type { ImageCopy, PinnedImage } from "../../../shared/cluster/objects.ts";
 import type { ImageUses } from "../../../shared/protocol/image-keys.ts";
 import {
   type ImageArchive,
   type ImageHandler,
   type ImageReport,
+  type ImageRequest,
   type ImageSource,
   type KeptImage,
   SIZE_HEADER,
@@ -34,6 +36,7 @@ export class NodeImages implements ImageHandler, ImageSource {
   readonly #ofReleases: ReleaseImages;
   /** By the image's ID. */
   readonly #fetches = new Map<string, Fetch>();
+  readonly #turns = new Serial();
   #leader: LeaderLink | undefined;
   #session = new AbortController();
 
@@ -91,35 +94,29 @@ export class NodeImages implements ImageHandler, ImageSource {
     this.#ofReleases.follow(uses);
   }
 
-  /** All receivers share one archive. It may be damaged, or the disk full, so a repeated attempt asks the Engine. */
-  async save(
-    imageID: string,
-    signal: AbortSignal,
-    prefersArchive = false,
-  ): Promise<ImageArchive | undefined> {
-    if (prefersArchive) return await this.#kept.read(imageID);
-    const { store, archives } = this.#components;
-    return (await store.save(imageID, signal)) ?? (await archives.read(imageID));
+  read(request: ImageRequest): Promise<ImageArchive | undefined> {
+    return this.#kept.read(request);
   }
 
-  send(transferID: string, imageID: string, prefersArchive: boolean): void {
-    this.#send(transferID, imageID, prefersArchive).catch((error: unknown) => {
-      this.#components.log.info("an image was not sent", { imageID, reason: error });
+  send(transferID: string, request: ImageRequest): void {
+    this.#send(transferID, request).catch((error: unknown) => {
+      const fields = { imageID: request.imageID, reason: error };
+      this.#components.log.info("an image was not sent", fields);
     });
   }
 
-  async #send(transferID: string, imageID: string, prefersArchive: boolean): Promise<void> {
+  async #send(transferID: string, asked: ImageRequest): Promise<void> {
     if (this.#leader === undefined) return;
     const { connect, signal } = this.#leader;
     const socket = await connect();
-    const closed = new AbortController();
     try {
       const request = requestOn(socket, "PUT", `/${transferID}`, signal);
-      request.once("close", () => closed.abort());
-      const archive = await this.save(imageID, closed.signal, prefersArchive);
       // Without an archive the body is empty, and the receiver turns to another node.
+      const [read] = await Promise.allSettled([this.read(asked)]);
+      const archive = read.status === "fulfilled" ? read.value : undefined;
       request.setHeader(SIZE_HEADER, archive?.sizeBytes ?? 0).flushHeaders();
-      await Promise.all([once(request, "response"), pipeline(archive?.stream ?? [], request)]);
+      await Promise.all([once(request, "response"), pipeline(archive?.chunks ?? [], request)]);
+      if (read.status === "rejected") throw read.reason;
     } finally {
       socket.destroy();
     }
@@ -159,7 +156,8 @@ export class NodeImages implements ImageHandler, ImageSource {
 
   async #load(image: PinnedImage, init: ImageFetchInit): Promise<void> {
     if (!(await this.#restore(image, init.signal))) {
-      await fetchImage({ ...this.#components, leader: () => this.#leader }, image, init);
+      const components = { ...this.#components, leader: () => this.#leader, turns: this.#turns };
+      await fetchImage(components, image, init);
       this.#components.log.info("an image was copied from another node", { imageID: image.id });
     }
     this.#kept.markDirty();
@@ -168,10 +166,10 @@ export class NodeImages implements ImageHandler, ImageSource {
   /** Loads the node's own archive. False if it has none, or a damaged one. */
   async #restore(image: PinnedImage, signal: AbortSignal): Promise<boolean> {
     const { store, archives, log } = this.#components;
-    const archive = await archives.read(image.id);
+    const archive = archives.read(image.id);
     if (archive === undefined) return false;
     try {
-      await store.load(image, archive.stream, signal);
+      await store.load(image, archive.chunks, signal);
       log.info("an image was loaded from its archive", { imageID: image.id });
       return true;
     } catch (error) {
@@ -179,8 +177,6 @@ export class NodeImages implements ImageHandler, ImageSource {
       const fields = { imageID: image.id, reason: error };
       log.warn("the archive of an image cannot be loaded", fields);
       return false;
-    } finally {
-      archive.stream.destroy();
     }
   }
 }

@@ -2,6 +2,7 @@
 import { readFile, stat } from "node:fs/promises";
 import { type DiskSpace, diskSpaceOf } from "../../../base/disk/disk-space.ts";
 import type { EngineInfo } from "../../../shared/docker/engine-objects.ts";
+import { hasContainerdStore } from "./store-kind.ts";
 
 const CONTAINERD_CONFIG = "/etc/containerd/config.toml";
 const CONTAINERD_ROOT = "/var/lib/containerd";
@@ -13,7 +14,7 @@ export async function dataDirectoriesOf(
   { DockerRootDir = "", DriverStatus, Containerd }: EngineInfo,
   configPath: string = CONTAINERD_CONFIG,
 ): Promise<readonly string[]> {
-  const hasStore = DriverStatus.flat().includes("io.containerd.snapshotter.v1");
+  const hasStore = hasContainerdStore({ DriverStatus });
   if (!hasStore || OWN_CONTAINERD.test(Containerd.Address)) return [DockerRootDir];
   const config = await readFile(configPath, "utf8").catch(() => "");
   // The tables after the first heading belong to plugins, which have roots of their own.

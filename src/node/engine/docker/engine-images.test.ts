@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { Readable } from "node:stream";
-import { buffer } from "node:stream/consumers";
 import { test } from "node:test";
 import { decodeImage } from "../../../shared/docker/engine-objects.ts";
 import { identityOf } from "../../../shared/protocol/image-identity.ts";
 import { FakeEngineSocket } from "../testing/fake-engine-socket.ts";
-import { EngineImages, inspectImage } from "./engine-images.ts";
+import { EngineImages } from "./engine-images.ts";
+import { inspectImage } from "./inspect-image.ts";
 
 const BUILT = {
   Id: "sha256:built",
@@ -96,13 +96,15 @@ test("the list tells marks beside a name of the user, and knows such an image wi
   assert.deepEqual([...(await images.list()).all], ["sha256:local", "sha256:b"]);
 });
 
-test("an archive that ends with the Engine's error is rejected", async () => {
-  await using engine = await FakeEngineSocket.serve((request, response) => {
-    if (request.url?.endsWith("/get") !== true) return response.end(JSON.stringify(BUILT));
-    return response.end(Buffer.concat([Buffer.alloc(1024), Buffer.from('{"error":"gone"}')]));
-  });
-  const archive = await new EngineImages(engine.client).save(BUILT.Id, AbortSignal.any([]));
-  await assert.rejects(buffer(archive?.stream ?? Readable.from([])), /incomplete/);
+test("an export's tag is no name of the user, and goes if a crash has left it", async () => {
+  const [left, mark] = ["127.0.0.1:40000/weft-export:latest", "weft.invalid/kept:a"];
+  const image = { Id: "sha256:a", RepoTags: [mark, left] };
+  await using engine = await FakeEngineSocket.serve(({ url = "" }, response) =>
+    response.end(JSON.stringify(url.includes("/images/json") ? [image] : image)),
+  );
+  assert.deepEqual([...(await new EngineImages(engine.client).list()).shared], []);
+  const changes = engine.asked.map(({ call }) => call).filter((call) => !call.startsWith("GET"));
+  assert.deepEqual(changes, [`DELETE /images/${left}`]);
 });
 
 test("takes a short name of an image for no beginning of an ID", async () => {

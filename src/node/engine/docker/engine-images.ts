@@ -4,10 +4,8 @@
  * the user's.
  */
 
-import { createHash } from "node:crypto";
-import { Readable } from "node:stream";
 import { recordOf } from "../../../base/data/decode.ts";
-import { NotFoundError, SystemError } from "../../../base/errors.ts";
+import { SystemError } from "../../../base/errors.ts";
 import { isBuildName } from "../../../shared/cluster/build-names.ts";
 import type { PinnedImage } from "../../../shared/cluster/objects.ts";
 import {
@@ -16,15 +14,19 @@ import {
   decodeImageRows,
   decodeLoadProgress,
 } from "../../../shared/docker/engine-objects.ts";
-import { imageByName } from "../../../shared/docker/id-prefixes.ts";
+import { isExportName } from "../../../shared/docker/export-names.ts";
 import {
   hasRegistryDigest,
   identityOf,
   isPinned,
 } from "../../../shared/protocol/image-identity.ts";
-import type { ImageArchive } from "../../../shared/protocol/image-transfer.ts";
+import { type BlobStore, blobOf, type ImageParts } from "../image-parts.ts";
 import type { ImageList, ImageStore } from "../image-store.ts";
+import { CompletedArchive } from "./completed-archive.ts";
 import type { EngineClient } from "./engine-client.ts";
+import { HeldLayers } from "./held-layers.ts";
+import { ImageExports } from "./image-exports.ts";
+import { inspectImage } from "./inspect-image.ts";
 import { jsonLines } from "./json-lines.ts";
 import { withoutTags } from "./untagged-archive.ts";
 
@@ -41,11 +43,15 @@ type ImageNames = Pick<DockerImage, "Id" | "RepoTags" | "RepoDigests">;
 
 export class EngineImages implements ImageStore {
   readonly #client: EngineClient;
+  readonly #exports: ImageExports;
+  readonly #layers: HeldLayers;
   /** This Engine's IDs by those of the cluster. They differ if the image comes from the other kind of store. */
   readonly #localIDs = new Map<string, string>();
 
   constructor(client: EngineClient) {
     this.#client = client;
+    this.#exports = new ImageExports(client);
+    this.#layers = new HeldLayers(client, this.#exports);
   }
 
   async named(name: string): Promise<PinnedImage | undefined> {
@@ -57,18 +63,22 @@ export class EngineImages implements ImageStore {
     return (await this.#find(imageID))?.Id;
   }
 
-  async save(imageID: string, signal: AbortSignal): Promise<ImageArchive | undefined> {
+  async sizeOf(imageID: string): Promise<number | undefined> {
     const image = await this.#find(imageID);
-    if (image === undefined) return undefined;
-    const client = this.#client;
-    // The Engine answers only when it has prepared the archive, and the caller does not wait for that.
-    async function* chunks(id: string) {
-      // The Engine appends a late error to the archive, and the filter rejects that.
-      yield* withoutTags(await client.stream("GET", `/images/${id}/get`, { signal }));
-      signal.throwIfAborted();
-    }
-    const stream = Readable.from(chunks(image.Id), { objectMode: false });
-    return { stream, sizeBytes: image.Size ?? 0 };
+    return image && (image.Size ?? 0);
+  }
+
+  async export(
+    imageID: string,
+    blobs: BlobStore,
+    signal: AbortSignal,
+  ): Promise<ImageParts | undefined> {
+    const image = await this.#find(imageID);
+    return image && (await this.#exports.run(image, blobs, signal));
+  }
+
+  layerKeys(): Promise<readonly string[]> {
+    return this.#layers.keys();
   }
 
   async load(
@@ -78,15 +88,16 @@ export class EngineImages implements ImageStore {
   ): Promise<void> {
     // By the digest of the configuration, which is the image's ID in the classic store.
     const startIntervals = new Map<string, number>();
-    const onSmallFile = (file: Buffer) => {
-      const interval = startIntervalIn(file);
-      if (interval === undefined) return;
-      startIntervals.set(DIGEST_PREFIX + createHash("sha256").update(file).digest("hex"), interval);
+    const completed = new CompletedArchive((diffIDs) => this.#layers.blobsOf(diffIDs, signal));
+    const onFile = (name: string, file: Buffer | undefined) => {
+      completed.onFile(name, file);
+      const interval = file && startIntervalIn(file);
+      if (file && interval !== undefined) startIntervals.set(blobOf(file).digest, interval);
     };
     const answer = await this.#client.stream("POST", "/images/load", {
       query: { quiet: true },
       headers: { "content-type": "application/x-tar" },
-      upload: withoutTags(archive, onSmallFile),
+      upload: withoutTags(archive, { onFile, rest: () => completed.rest() }),
       signal,
     });
     const loadedIDs: string[] = [];
@@ -103,6 +114,7 @@ export class EngineImages implements ImageStore {
       if (loaded === undefined) continue;
       if (!isPinned(loaded, image, startIntervals.get(loaded.Id))) continue;
       this.recognize(image.id, loaded.Id);
+      this.#layers.noteLoad(loaded.Id, loaded.RootFS.Layers, completed.layers);
       if (hasUsersName(loaded)) return;
       const query = { repo: REPOSITORY, tag: tagOf(image.id) };
       return void (await this.#client.call("POST", `/images/${loaded.Id}/tag`, { query }));
@@ -142,6 +154,7 @@ export class EngineImages implements ImageStore {
     // Without `all`, the classic store omits an image without a tag if another image was built on it.
     const answer = await this.#client.call("GET", "/images/json", { query: { all: true } });
     const rows = decodeImageRows(answer);
+    await this.#exports.sweep(rows.flatMap(({ RepoTags }) => RepoTags));
     const localIDs = new Set(rows.map(({ Id }) => Id));
     for (const [id, localID] of known) if (!localIDs.has(localID)) this.#localIDs.delete(id);
     for (const row of rows) for (const id of marksOf(row)) this.recognize(id, row.Id);
@@ -179,26 +192,13 @@ function startIntervalIn(file: Buffer): number | undefined {
 }
 
 function hasUsersName(image: ImageNames): boolean {
-  return image.RepoTags.length > marksOf(image).length || hasRegistryDigest(image);
+  const tags = image.RepoTags.filter((name) => !isExportName(name));
+  return tags.length > marksOf(image).length || hasRegistryDigest(image);
 }
 
 function marksOf({ RepoTags }: ImageNames): string[] {
   const marks = RepoTags.filter((name) => name.startsWith(`${REPOSITORY}:`));
   return marks.map((name) => DIGEST_PREFIX + name.slice(REPOSITORY.length + 1));
-}
-
-/** The name may also be an image's ID. Undefined if it lacks the image. */
-export async function inspectImage(
-  client: EngineClient,
-  name: string,
-): Promise<DockerImage | undefined> {
-  try {
-    const path = `/images/${encodeURIComponent(imageByName(name))}/json`;
-    return decodeImage(await client.call("GET", path, { isUnversioned: true }));
-  } catch (error) {
-    if (error instanceof NotFoundError) return undefined;
-    throw error;
-  }
 }
 
 function tagOf(imageID: string): string {

@@ -23,7 +23,7 @@ import {
 import { isFromRegistry } from "../../../shared/protocol/image-identity.ts";
 import type { EnsureImageInit } from "../engine.ts";
 import { type EngineClient, EngineConnectionError } from "./engine-client.ts";
-import { inspectImage } from "./engine-images.ts";
+import { inspectImage } from "./inspect-image.ts";
 import { jsonLines } from "./json-lines.ts";
 
 /**

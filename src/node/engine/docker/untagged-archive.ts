@@ -5,8 +5,8 @@
 import { buffer } from "node:stream/consumers";
 import { listOf, recordOf } from "../../../base/data/decode.ts";
 import { SystemError } from "../../../base/errors.ts";
+import { BLOCK_BYTES, paddingOf } from "./tar-headers.ts";
 
-const BLOCK_BYTES = 512;
 /** Manifests are read whole, and a longer one is refused. A manifest with 127 layers has 30 kB. */
 const MANIFEST_BYTES_MAX = 1024 * 1024;
 
@@ -45,16 +45,25 @@ interface Header {
   readonly target: string;
 }
 
-/** `onSmallFile` gets the unchanged files that are no longer than a manifest. The image's configuration is one of them. */
+export interface ArchiveObserver {
+  /** Gets the unchanged files. `content` is undefined for one that is longer than a manifest. */
+  onFile(name: string, content: Buffer | undefined): void;
+  /** Entries of this node, which go before the archive's end. */
+  rest(): AsyncIterable<Uint8Array>;
+}
+
 export async function* withoutTags(
   archive: AsyncIterable<Uint8Array>,
-  onSmallFile?: (file: Buffer) => void,
+  observer?: ArchiveObserver,
 ): AsyncIterable<Uint8Array> {
+  let hasEnded = false;
   const reader = new ByteReader(archive);
   let extendedSize: number | undefined;
   while (await reader.hasMore()) {
     const block = await reader.read(BLOCK_BYTES);
     if (block.every((byte) => byte === 0)) {
+      if (!hasEnded) yield* observer?.rest() ?? [];
+      hasEnded = true;
       yield block;
       continue;
     }
@@ -72,15 +81,11 @@ export async function* withoutTags(
     } else {
       if (!isAllowedEntry({ ...header, size })) throw unexpected(name);
       yield block;
-      if (onSmallFile === undefined || size === 0 || size > MANIFEST_BYTES_MAX) {
-        yield* reader.pass(size);
-      } else {
-        const file = await reader.read(size);
-        onSmallFile(file);
-        yield file;
-      }
+      const content = size > MANIFEST_BYTES_MAX ? undefined : await reader.read(size);
+      if (type === "0") observer?.onFile(name, content);
+      yield* content === undefined ? reader.pass(size) : [content];
     }
-    yield* reader.pass((BLOCK_BYTES - (size % BLOCK_BYTES)) % BLOCK_BYTES);
+    yield* reader.pass(paddingOf(size));
   }
 }
 

@@ -1,11 +1,12 @@
-/** An image store in memory. An image's archive is its ID. */
+/** An image store in memory. An image's configuration is its ID, and its layers are short texts. */
 import { once } from "node:events";
 import { Readable } from "node:stream";
 import { text } from "node:stream/consumers";
 import { SystemError } from "../../../base/errors.ts";
 import { isBuildName } from "../../../shared/cluster/build-names.ts";
 import type { PinnedImage } from "../../../shared/cluster/objects.ts";
-import type { ImageArchive } from "../../../shared/protocol/image-transfer.ts";
+import { layerKeysOf, sharedLayers } from "../../../shared/protocol/layer-keys.ts";
+import type { BlobStore, ImageParts } from "../image-parts.ts";
 import type { ImageList, ImageStore } from "../image-store.ts";
 
 export class FakeImages implements ImageStore {
@@ -14,9 +15,13 @@ export class FakeImages implements ImageStore {
   /** The names of the user, and those of builds and pulls. */
   readonly tags = new Map<string, PinnedImage>();
   readonly #watchers = new Set<() => void>();
-  /** The archives that were begun. */
-  saves = 0;
-  archiveOf = (imageID: string, _signal: AbortSignal): Readable => Readable.from([imageID]);
+  /** The layers of each image, also of those that this store lacks. */
+  layersOf = (_imageID: string): readonly string[] => [];
+  /** The exports that were begun. */
+  exports = 0;
+  /** The layers that the loaded archives have had. */
+  readonly received: string[] = [];
+  configOf = (imageID: string): AsyncIterable<Uint8Array> => bytesOf(`<${imageID}>`);
 
   async named(name: string): Promise<PinnedImage | undefined> {
     return this.tags.get(name);
@@ -26,14 +31,36 @@ export class FakeImages implements ImageStore {
     return this.all.has(imageID) ? imageID : undefined;
   }
 
-  async save(imageID: string, signal: AbortSignal): Promise<ImageArchive | undefined> {
+  async sizeOf(imageID: string): Promise<number | undefined> {
+    return this.all.has(imageID) ? imageID.length : undefined;
+  }
+
+  async export(imageID: string, blobs: BlobStore): Promise<ImageParts | undefined> {
     if (!this.all.has(imageID)) return undefined;
-    this.saves += 1;
-    return { stream: this.archiveOf(imageID, signal), sizeBytes: imageID.length };
+    this.exports += 1;
+    const diffIDs = [...this.layersOf(imageID)];
+    const add = async (bytes: AsyncIterable<Uint8Array>) => ({
+      mediaType: "fake",
+      ...(await blobs.add(bytes)),
+    });
+    const config = await add(this.configOf(imageID));
+    const layers = await Promise.all(diffIDs.map((layer) => add(bytesOf(`<${layer}>`))));
+    const manifest = await add(bytesOf(config.digest));
+    return { manifest, config, layers, diffIDs };
+  }
+
+  async layerKeys(): Promise<readonly string[]> {
+    return [...this.all].flatMap((imageID) => layerKeysOf(this.layersOf(imageID)));
   }
 
   async load({ id }: PinnedImage, archive: AsyncIterable<Uint8Array>): Promise<void> {
-    if ((await text(archive)) !== id) throw new SystemError("the archive has another image");
+    const content = await text(archive);
+    const has = (part: string) => content.includes(`<${part}>`);
+    if (!has(id)) throw new SystemError("the archive has another image");
+    const layers = this.layersOf(id);
+    const needed = layers.slice(sharedLayers(layers, await this.layerKeys()));
+    if (!needed.every(has)) throw new SystemError("the archive lacks a layer");
+    this.received.push(...layers.filter(has));
     this.all.add(id);
     this.marked.add(id);
   }
@@ -77,4 +104,8 @@ export class FakeImages implements ImageStore {
   #isNamed(imageID: string): boolean {
     return [...this.tags.values()].some(({ id }) => id === imageID);
   }
+}
+
+function bytesOf(content: string): AsyncIterable<Uint8Array> {
+  return Readable.from([Buffer.from(content)]);
 }
