@@ -1,24 +1,37 @@
-/** The part "images": a manager's image reaches other nodes, with Weft and with `docker save | docker load`. */
-import { setTimeout as pause } from "node:timers/promises";
+/** The part "images": one small file changes in a large image, which two workers run. Docker Swarm gets it from a registry. */
+import { mkdirSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { composeUnavailable } from "../../src/lab/docker-clis.ts";
+import type { Engines } from "../../src/lab/engines.ts";
+import { LabError } from "../../src/lab/errors.ts";
 import type { Host } from "../../src/lab/host.ts";
 import { Lab } from "../../src/lab/lab.ts";
-import { runOk } from "../../src/lab/process.ts";
 import { until } from "../../src/lab/until.ts";
-import { get } from "../../test/support/get.ts";
+import { receivedBytes } from "../../test/support/received-bytes.ts";
+import { FILE, Stopwatch } from "../commands/stopwatch.ts";
+import { Cluster, type ClusterKind } from "../control/cluster.ts";
 import type { Progress } from "../progress.ts";
-import { formWeftCluster } from "../weft-cluster.ts";
+import { engineVersionOf } from "../starts/engines.ts";
 
-const FULL = { megabytes: 500, rounds: 3 };
-const QUICK = { megabytes: 20, rounds: 1 };
-const RECEIVERS = [1, 3];
-const POLL_MS = 50;
-const WAIT_MS = 600_000;
+const KINDS: readonly ClusterKind[] = ["Weft", "Docker Swarm"];
+const FULL = { megabytes: 300, rounds: 3, engines: ["own", "new"] } as const;
+const QUICK = { megabytes: 20, rounds: 1, engines: ["own"] } as const;
+const REGISTRY_PORT = 5000;
+const WAIT = { timeoutMs: 600_000 };
+
+export interface DeployRound {
+  /** From the command's start until both tasks run the change. */
+  readonly runningMs: number;
+  readonly commandMs: number;
+  /** Of the worker that has received more. */
+  readonly receivedBytes: number;
+}
 
 export interface ImagesResult {
-  readonly nodes: number;
-  /** For each round, the time until all these nodes have the image. */
-  readonly weftMs: readonly number[];
-  readonly pipeMs: readonly number[];
+  readonly kind: ClusterKind;
+  readonly engine: string;
+  readonly first: DeployRound;
+  readonly changes: readonly DeployRound[];
 }
 
 export interface ImagesReport {
@@ -26,100 +39,114 @@ export interface ImagesReport {
   readonly results: readonly ImagesResult[];
 }
 
+interface Size {
+  readonly megabytes: number;
+  readonly rounds: number;
+}
+
 export async function benchImages(
   options: { readonly isQuick: boolean },
   progress: Progress,
 ): Promise<ImagesReport> {
-  const { megabytes, rounds } = options.isQuick ? QUICK : FULL;
-  progress.part(`Images: ${megabytes} MB from a manager to its workers`);
-  await using lab = await Lab.create({ hosts: 4, clients: 0, images: ["busybox"] });
-  await formWeftCluster(lab.hosts);
-  const manager = lab.host(1);
-  const imageID = await build(manager, megabytes);
+  const missing = composeUnavailable();
+  if (missing !== undefined) throw new LabError(missing);
+  const size = options.isQuick ? QUICK : FULL;
   const results: ImagesResult[] = [];
-  for (const nodes of RECEIVERS) {
-    const copy = { manager, imageID, receivers: lab.hosts.slice(1, 1 + nodes) };
-    const [weftMs, pipeMs]: [number[], number[]] = [[], []];
-    for (let round = 0; round < rounds; round++) {
-      progress.step(`${nodes} of 3 workers, round ${round + 1} of ${rounds}`);
-      pipeMs.push(await byPipe(copy));
-      weftMs.push(await byWeft(copy));
+  for (const engines of size.engines) {
+    for (const kind of KINDS) {
+      progress.part(`Images: ${size.megabytes} MB on two workers with ${kind}, ${engines} Engine`);
+      results.push(await measure(kind, engines, size));
     }
-    results.push({ nodes, weftMs, pipeMs });
   }
-  return { megabytes, results };
+  return { megabytes: size.megabytes, results };
 }
 
-interface Copy {
-  readonly manager: Host;
-  readonly imageID: string;
-  readonly receivers: readonly Host[];
-}
-
-/** Resolves with the ID of the image `app`, which has this much random data. */
-async function build(host: Host, megabytes: number): Promise<string> {
-  const fill = `head -c ${megabytes}000000 /dev/urandom > /data`;
-  await host.engineOk(["run", "--name", "fill", "busybox", "sh", "-c", fill], {
-    timeoutMs: WAIT_MS,
-  });
-  const settings = ["--change", 'CMD ["sleep", "100000"]'];
-  return (
-    await host.engineOk(["commit", ...settings, "fill", "app"], { timeoutMs: WAIT_MS })
-  ).trim();
-}
-
-/** The pipe joins the Engines' sockets directly, so it has no network and no encryption. */
-async function byPipe({ manager, imageID, receivers }: Copy): Promise<number> {
-  const script = 'docker -H "unix://$0" save "$2" | docker -H "unix://$1" load --quiet';
-  const pipe = ({ engineSocket }: Host) =>
-    runOk(["sh", "-c", script, manager.engineSocket, engineSocket, imageID], {
-      timeoutMs: WAIT_MS,
+async function measure(kind: ClusterKind, engines: Engines, size: Size): Promise<ImagesResult> {
+  await using lab = await Lab.create({ hosts: 3, clients: 1, images: ["busybox"], engines });
+  const registry = kind === "Weft" ? undefined : await startRegistry(lab);
+  const cluster = new Cluster(kind, lab.hosts);
+  await cluster.form();
+  const watch = new Stopwatch(lab, cluster);
+  const workers = lab.hosts.slice(1);
+  const writeApp = writeProject(watch, size.megabytes, registry);
+  const command =
+    kind === "Weft"
+      ? `weft deploy -f ${FILE} --stack shop`
+      : `sh -c 'docker compose -f ${FILE} build && docker compose -f ${FILE} push && docker stack deploy --detach=false -c ${FILE} shop'`;
+  const rounds: DeployRound[] = [];
+  for (let version = 0; version <= size.rounds; version++) {
+    writeApp(`${version}`);
+    const before = await Promise.all(workers.map(receivedBytes));
+    const { wallMs, runningMs = Number.NaN } = await watch.measure({
+      command,
+      prints: [1, kind === "Weft" ? /^ +shop_web +(create|change)/ : /^(Creat|Updat)ing service /],
+      effect: () => runningSince(cluster, workers, `${version}`),
     });
-  const startedAt = performance.now();
-  await Promise.all(receivers.map(pipe));
-  const tookMs = performance.now() - startedAt;
-  for (const host of receivers) await host.engineOk(["rmi", imageID]);
-  return tookMs;
+    const after = await Promise.all(workers.map(receivedBytes));
+    const received = after.map((bytes, at) => bytes - (before[at] ?? 0));
+    rounds.push({ runningMs, commandMs: wallMs, receivedBytes: Math.max(...received) });
+    if (kind === "Weft") await untilArchived(lab.hosts, version + 1);
+  }
+  const [first, ...changes] = rounds as [DeployRound, ...DeployRound[]];
+  return { kind, engine: await engineVersionOf(cluster.manager), first, changes };
 }
 
-/** From the command's start. Its lookup in the registry counts too. */
-async function byWeft({ manager, imageID, receivers }: Copy): Promise<number> {
-  const others = [1, 2, 3, 4]
-    .map((number) => `n${number}`)
-    .filter((name) => receivers.every((host) => host.name !== name));
-  const placement = others.flatMap((name) => ["--constraint", `node.hostname!=${name}`]);
-  const holders = async () => {
-    const lists = await Promise.all(
-      receivers.map((host) => get(host.engineSocket, "/images/json")),
-    );
-    return lists.filter((list) => JSON.stringify(list).includes(imageID)).length;
-  };
-  const startedAt = performance.now();
-  await manager.dockerOk([
-    "service",
-    "create",
-    "--detach",
-    "--name",
-    "app",
-    "--mode",
-    "global",
-    "--stop-signal",
-    "SIGKILL",
-    ...placement,
-    "app",
-  ]);
-  while ((await holders()) < receivers.length) {
-    if (performance.now() - startedAt > WAIT_MS) throw new Error("the image did not arrive");
-    await pause(POLL_MS);
+/** Docker's registry, on another machine of the LAN. Resolves with its address. */
+async function startRegistry(lab: Lab): Promise<string> {
+  const machine = lab.client(1);
+  const address = `${machine.ip}:${REGISTRY_PORT}`;
+  const storage = { filesystem: { rootdirectory: "/var/lib/weft/registry" } };
+  const settings = { version: "0.1", storage, http: { addr: address } };
+  writeFileSync(machine.path("/run/registry.json"), JSON.stringify(settings));
+  const server = await machine.spawn(["docker-registry", "serve", "/run/registry.json"]);
+  await until(() => server.output().includes("listening on"), { what: "the registry" });
+  for (const host of lab.hosts) {
+    host.configureEngine({ "insecure-registries": [address] });
+    await host.restartEngine();
   }
-  const tookMs = performance.now() - startedAt;
-  const isRunning = async () =>
-    (await manager.dockerOk(["service", "ls"])).includes(`${receivers.length}/${receivers.length}`);
-  await until(isRunning, { what: "the tasks to run", timeoutMs: WAIT_MS });
-  await manager.dockerOk(["service", "rm", "app"]);
-  await until(async () => (await holders()) === 0, {
-    what: "the copies to go",
-    timeoutMs: WAIT_MS,
+  return address;
+}
+
+/** Returns the function that writes the small file. Random data cannot be compressed. */
+function writeProject(watch: Stopwatch, megabytes: number, registry: string | undefined) {
+  const app = watch.cluster.manager.path(join(dirname(FILE), "app"));
+  const steps = [
+    "FROM busybox",
+    `RUN head -c ${megabytes}000000 /dev/urandom >/data`,
+    'CMD ["httpd", "-f"]',
+    "COPY version /",
+  ];
+  mkdirSync(app);
+  writeFileSync(join(app, "Dockerfile"), steps.join("\n"));
+  const web = {
+    build: "app",
+    ...(registry !== undefined && { image: `${registry}/web` }),
+    stop_signal: "SIGKILL",
+    deploy: { replicas: 2, placement: { constraints: ["node.role==worker"] } },
+  };
+  watch.write(JSON.stringify({ services: { web } }));
+  return (version: string) => writeFileSync(join(app, "version"), version);
+}
+
+/** Resolves with the time at which the later of the workers' containers with this version has started. */
+async function runningSince(cluster: Cluster, workers: readonly Host[], version: string) {
+  await cluster.untilRunning(workers.length, "shop_web");
+  const times = workers.map(async (host) => {
+    const id = (await host.engineOk(["ps", "--quiet", "--filter=name=shop_web"])).trim();
+    const found = await host.engineOk(["exec", id, "cat", "/version"]);
+    if (found !== version) throw new LabError(`${host.name} runs version ${found}, not ${version}`);
+    const format = "--format={{.State.StartedAt}}";
+    return Date.parse((await host.engineOk(["inspect", format, id])).trim());
   });
-  return tookMs;
+  return Math.max(...(await Promise.all(times)));
+}
+
+/** The second archive of a large image may still be written. That must not slow the next round. */
+async function untilArchived(hosts: readonly Host[], images: number): Promise<void> {
+  const count = async () => {
+    const lists = hosts.map((host) => host.exec(["ls", "/var/lib/weft/agent/images"]));
+    return (await Promise.all(lists)).flatMap(({ stdout }) => stdout.match(/\.json$/gm) ?? [])
+      .length;
+  };
+  await until(async () => (await count()) >= 2 * images, { what: "the archives", ...WAIT });
 }

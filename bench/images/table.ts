@@ -1,17 +1,27 @@
-/** The part "images" as a table: medians, a row for each number of nodes. */
+/** The part "images" as a table. */
+import { bytesText } from "../../src/base/text/byte-size.ts";
 import { median } from "../stats.ts";
 import { milliseconds, renderTable } from "../table.ts";
-import type { ImagesReport } from "./images.ts";
+import type { DeployRound, ImagesReport } from "./images.ts";
+
+const TITLES = ["Engine", "deploy", "with", "both tasks run", "command ends", "a worker receives"];
 
 export function renderImages({ megabytes, results }: ImagesReport): string {
-  const columns = ["nodes", "Weft", "docker save | docker load", "ratio"].map((title) => ({
-    title,
-  }));
-  const rows = results.map(({ nodes, weftMs, pipeMs }) => {
-    const [weft, pipe] = [median(weftMs), median(pipeMs)];
-    return [`${nodes}`, milliseconds(weft), milliseconds(pipe), (weft / pipe).toFixed(2)];
-  });
-  const rounds = results[0]?.weftMs.length ?? 0;
-  const title = `Images: ${megabytes} MB from a manager to its workers; medians of ${rounds} rounds`;
+  const rows = results.flatMap(({ kind, engine, first, changes }) => [
+    [engine, "first", kind, ...cellsOf([first])],
+    [engine, "one small file", kind, ...cellsOf(changes)],
+  ]);
+  const rounds = results[0]?.changes.length ?? 0;
+  const title = `Images: a build of ${megabytes} MB on two workers; a change is the median of ${rounds} rounds`;
+  const columns = TITLES.map((each) => ({ title: each }));
   return [title, "", renderTable(columns, rows)].join("\n");
+}
+
+function cellsOf(rounds: readonly DeployRound[]): readonly string[] {
+  const of = (key: keyof DeployRound) => median(rounds.map((round) => round[key]));
+  return [
+    milliseconds(of("runningMs")),
+    milliseconds(of("commandMs")),
+    bytesText(of("receivedBytes")),
+  ];
 }
