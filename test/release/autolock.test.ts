@@ -1,4 +1,4 @@
-/** Three managers of 0.2.0 have secrets in plain text in spite of autolock, and are upgraded. */
+/** Three managers of 0.2.0 have secrets in plain text in spite of autolock, and are upgraded with a reboot. */
 import assert from "node:assert/strict";
 import { cpSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -44,11 +44,16 @@ test("an upgrade removes readable secrets, also if it is interrupted", { skip },
     await host.startDaemon();
     await host.dockerOk(["swarm", "unlock"], { stdin: key });
   };
+  const upgrade = async (host: Host) => {
+    await host.stopDaemon();
+    await host.crash();
+    await host.restart({ daemon: false });
+    await start(host);
+  };
   // The others have 0.2.0 while this manager cleans its files, and is killed.
   const writer = new Writer(n3, "meanwhile", WRITE_PAUSE_MS);
   t.after(() => writer.stop());
-  await n2.stopDaemon();
-  await start(n2);
+  await upgrade(n2);
   await until(() => n2.daemonLog().includes("are written anew"), { what: "n2 to begin" });
   await n2.killDaemon("SIGKILL");
   assert.notDeepEqual(readable(n2), []);
@@ -60,8 +65,7 @@ test("an upgrade removes readable secrets, also if it is interrupted", { skip },
 
   for (const host of [n1, n3]) {
     await allReachable(n2);
-    await host.stopDaemon();
-    await start(host);
+    await upgrade(host);
   }
   for (const host of lab.hosts) await isClean(host);
   // Each etcd starts with the files that are left.

@@ -125,7 +125,9 @@ export class PastCheck {
     const answer = await callManager(other, certificates, "generation", {}).catch(() => undefined);
     const store = this.#doubtedStore();
     if (answer === undefined || store === undefined) return;
-    if (compareLineages(answer, lineageOf(store)) <= 0) return;
+    // The answer is not validated, and an incomplete one must not count as later.
+    const isLater = compareLineages(answer, lineageOf(store)) > 0;
+    if (!isLater) return;
     this.#later = other;
     this.#logWarning();
     try {
