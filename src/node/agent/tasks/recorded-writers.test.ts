@@ -48,3 +48,18 @@ test("the Engine does not fill an empty volume whose files are required", async 
   assert.equal(node.reporter.statesOf("t1").at(-1), "preparing");
   assert.deepEqual(node.agent.facts.now.description?.emptyVolumes, ["data"]);
 });
+
+test("a container whose files vanish after its creation starts only when they are back", async (t) => {
+  const { node } = await startNode(t);
+  node.engine.createVolume("data");
+  node.engine.setFiles("data", true);
+  await node.assign(writer({ requiredFiles: ["data"], desiredState: "ready" }));
+  assert.equal(node.phaseOf("t1"), "created");
+  node.engine.setFiles("data", false);
+  await node.assign(writer({ requiredFiles: ["data"] }));
+  await node.wait();
+  assert.equal(node.phaseOf("t1"), "created");
+  node.engine.setFiles("data", true);
+  await node.wait();
+  assert.equal(node.phaseOf("t1"), "running");
+});

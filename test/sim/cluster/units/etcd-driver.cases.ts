@@ -180,6 +180,34 @@ test("a manager that no longer leads writes nothing", () =>
     for (const { store } of [a, b]) await store.close();
   }));
 
+test("a secret does not count as written if another manager takes the lead during the write", () =>
+  withEtcd(async ({ client }) => {
+    const b = await open(client, { nodeID: "b", isFenced: true });
+    let beforeWrite = async () => {};
+    const overtaken = new Proxy(client, {
+      get(target, name) {
+        if (name !== "txn") {
+          const value: unknown = Reflect.get(target, name);
+          return typeof value === "function" ? value.bind(target) : value;
+        }
+        return async (...args: Parameters<EtcdClient["txn"]>) => {
+          await beforeWrite();
+          return await target.txn(...args);
+        };
+      },
+    });
+    const a = await open(overtaken, { nodeID: "a", isFenced: true });
+    try {
+      await a.driver.lead();
+      await a.store.secrets.set("ca-key", "first");
+      beforeWrite = () => b.driver.lead();
+      await assert.rejects(a.store.secrets.set("ca-key", "second"), { name: "NotLeaderError" });
+      for (const { store } of [a, b]) assert.equal(store.secrets.get("ca-key"), "first");
+    } finally {
+      for (const { store } of [a, b]) await store.close();
+    }
+  }));
+
 test("a commit whose answer is lost counts once, also when others have written since", () =>
   withEtcd(async ({ client }) => {
     const other = (await open(client)).store;
