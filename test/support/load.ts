@@ -25,7 +25,7 @@ const TIMEOUT_FACTOR = 3;
 export async function unharmed(
   places: readonly Place[],
   urls: readonly string[],
-  action: () => Promise<void>,
+  action: (loads: readonly Load[]) => Promise<void>,
   { pauseMs = 25, keepsConnections = true, waitMsMax = WAIT_MS_MAX } = {},
 ): Promise<LoadCounts[]> {
   await using loads = new AsyncDisposableStack();
@@ -47,7 +47,7 @@ export async function unharmed(
   );
   const flow = (requests: number) => Promise.all(running.map((load) => load.more(requests)));
   await flow(BEFORE);
-  await action();
+  await action(running);
   await flow((CONNECTIONS * AFTERWARDS_MS) / pauseMs);
   const counts = await Promise.all(running.map((load) => load.stop()));
   for (const { failed, retried, errors, slowestMs } of counts) {

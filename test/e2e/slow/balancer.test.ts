@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import type { Host } from "../../../src/lab/host.ts";
 import { Lab } from "../../../src/lab/lab.ts";
-import { startLoad } from "../../../src/lab/load.ts";
+import { type Load, startLoad } from "../../../src/lab/load.ts";
 import type { Machine } from "../../../src/lab/machine.ts";
 import type { Service } from "../../../src/lab/process.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
@@ -91,6 +91,16 @@ describe("load balancers", { skip }, () => {
     return balancer.spawn(["haproxy", "-db", "-f", file]);
   }
 
+  /** The host of a task that has answered these loads. A balancer's few kept connections may all reach one task. */
+  async function busyHost(service: string, loads: readonly Load[]): Promise<Host> {
+    const answered = loads.flatMap((load) => Object.keys(load.progress().answers));
+    const tasks = await swarm.running(service);
+    const busy = tasks.find(({ containerID }) =>
+      answered.includes(`task ${containerID.slice(0, 12)}`),
+    );
+    return busy?.host ?? assert.fail(`no task of ${service} has answered: ${answered.join()}`);
+  }
+
   /** Waits until no task of this service runs on a drained host. */
   async function emptied(host: Host, service: string): Promise<void> {
     const isEmpty = async () => (await swarm.running(service)).every((task) => task.host !== host);
@@ -124,14 +134,13 @@ describe("load balancers", { skip }, () => {
       });
     };
     await followed(2);
-    const counts = await unharmed([client], [`http://${balancer.ip}/`], async () => {
-      const [first] = await swarm.running("direct");
-      assert.ok(first);
-      await swarm.docker("node", "update", "--availability", "drain", first.host.name);
+    const counts = await unharmed([client], [`http://${balancer.ip}/`], async (loads) => {
+      const drained = await busyHost("direct", loads);
+      await swarm.docker("node", "update", "--availability", "drain", drained.name);
       await scale("direct=3");
-      await emptied(first.host, "direct");
+      await emptied(drained, "direct");
       await followed(3);
-      await swarm.docker("node", "update", "--availability", "active", first.host.name);
+      await swarm.docker("node", "update", "--availability", "active", drained.name);
       await scale("direct=1");
       await followed(1);
     });
@@ -150,7 +159,11 @@ describe("load balancers", { skip }, () => {
   });
 
   test("through the mesh: tasks move and a node dies, and no request fails", async (t) => {
+    // The host that dies later needs a task then, so it must not be the drained one.
+    const dying = swarm.host(3);
+    await swarm.docker("node", "update", "--availability", "pause", dying.name);
     await swarm.create("my-web", "--publish", "8080:80", "--replicas", "2", "nginx");
+    await swarm.docker("node", "update", "--availability", "active", dying.name);
     await swarm.answering(8080);
     const process = await haproxy("mesh", MESH_CONFIG);
     const serversAt = (port: number) =>
@@ -167,13 +180,11 @@ describe("load balancers", { skip }, () => {
     await until(up(3), { what: "three servers to be up", timeoutMs: NOTICED_MS });
 
     const url = `http://${balancer.ip}/`;
-    // Not the host that dies later, which needs a task then.
-    const dying = swarm.host(3);
-    const moved = (await swarm.running("my-web")).find(({ host }) => host !== dying)?.host;
-    assert.ok(moved);
+    let moved: Host | undefined;
     // HAProxy keeps connections to its servers, so a stopping task would wait for them.
     const update = ["--replicas", "3", "--label-add", "weft.drain.timeout=1s"];
-    await unharmed([client], [url], async () => {
+    await unharmed([client], [url], async (loads) => {
+      moved = await busyHost("my-web", loads);
       await swarm.docker("node", "update", "--availability", "drain", moved.name);
       await swarm.docker("service", "update", "--detach", ...update, "my-web");
       await emptied(moved, "my-web");
@@ -185,6 +196,7 @@ describe("load balancers", { skip }, () => {
       assert.ok(sessions > 100, `${name} got its share: ${sessions}`);
     }
 
+    assert.ok(moved);
     await swarm.docker("node", "update", "--availability", "active", moved.name);
     // The page's files without the options that repeat requests.
     const redispatching = await variant(81, /^ *retry-on.*\n/m);
