@@ -11,7 +11,8 @@ import { labUnavailable } from "../../src/lab/requirements.ts";
 import { until } from "../../src/lab/until.ts";
 import { mixedReleases } from "../support/mixed-releases.ts";
 import { ownObjects } from "../support/own-objects.ts";
-import { type Probe, probe } from "../support/probing.ts";
+import { assertReaches, type Probe, probe } from "../support/probing.ts";
+import { drawsToReach } from "../support/random-spread.ts";
 import { repeatedSYNs } from "../support/repeated-syns.ts";
 import { type RunningTask, Swarm, weft } from "../support/swarm.ts";
 import {
@@ -140,18 +141,19 @@ describe("services", { skip: (await labUnavailable()) ?? false }, () => {
 
     /** Waits until each of these tasks answers on port 8080 of every node, and no other task does. */
     async function answeredByAll(tasks: readonly RunningTask[]): Promise<void> {
-      const wanted = tasks.map(({ containerID }) => containerID.slice(0, 12));
-      const look = async () => {
-        const seen = new Set((await askAll()).map(({ task, error }) => error ?? task));
-        return [...seen].sort().join() === wanted.sort().join();
-      };
-      await until(look, { what: `answers of ${wanted.join(" and ")}` });
+      for (const { name, ip: address } of swarm.hosts) {
+        const look = () => assertReaches(swarm.client(), { address, port: 8080 }, tasks);
+        await until(look, { what: `${name} to forward to these tasks` });
+      }
     }
 
-    /** Sends enough requests through every host to reach every task. */
+    /** Sends enough requests through every host to reach each of two tasks. */
     async function askAll() {
       const probes = swarm.hosts.flatMap(({ ip: address }) =>
-        Array.from({ length: 20 }, (): Probe => ({ kind: "http", address, port: 8080 })),
+        Array.from(
+          { length: drawsToReach(2) },
+          (): Probe => ({ kind: "http", address, port: 8080 }),
+        ),
       );
       return await probe(swarm.client(), probes);
     }

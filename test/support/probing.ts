@@ -10,6 +10,7 @@ import type { Service } from "../../src/lab/process.ts";
 import { answersPing, unixHttp } from "../../src/lab/unix-http.ts";
 import { until } from "../../src/lab/until.ts";
 import type { ProbeInit, ProbeOutcome } from "./probe.ts";
+import { assertSpread, drawsToReach } from "./random-spread.ts";
 
 export type Probe = ProbeInit;
 
@@ -48,6 +49,25 @@ export async function probe(place: Place, probes: readonly Probe[]): Promise<Pro
     const sent = probes[index] as Probe;
     return { probe: sent, tookMs, task, client, ...(error === undefined ? {} : { error }) };
   });
+}
+
+/**
+ * Asserts that new HTTP connections reach each of these tasks of the nginx image, and no other. They are enough to find one
+ * task too many.
+ */
+export async function assertReaches(
+  place: Place,
+  target: Pick<Probe, "address" | "port" | "timeoutMs">,
+  tasks: readonly { readonly containerID: string }[],
+): Promise<ProbeResult[]> {
+  const request: Probe = { kind: "http", ...target };
+  const results = await probe(place, Array(drawsToReach(tasks.length + 1)).fill(request));
+  assertSpread(
+    results.map(({ error, task }) => error ?? task),
+    tasks.map(({ containerID }) => containerID.slice(0, 12)),
+    `the answers at ${target.address}:${target.port}`,
+  );
+  return results;
 }
 
 /** Starts a new program if the place was restarted. */

@@ -12,7 +12,8 @@ import { unixHttp } from "../../../src/lab/unix-http.ts";
 import { until } from "../../../src/lab/until.ts";
 import { assertNoStall } from "../../support/load.ts";
 import { ownObjects } from "../../support/own-objects.ts";
-import { type Swarm, weft } from "../../support/swarm.ts";
+import { assertSpread, drawsToReach } from "../../support/random-spread.ts";
+import { type RunningTask, type Swarm, weft } from "../../support/swarm.ts";
 
 const WEB = 8080;
 const LATE = 9000;
@@ -148,11 +149,22 @@ export function healthAndDraining(swarmOf: () => Swarm): void {
     const [name, port] = [own.name("kept"), own.port()];
     const grace = ["--stop-grace-period", `${KEPT_GRACE_MS / 1_000}s`];
     const options = ["--publish", `${port}:80`, "--replicas", "2", ...grace];
-    await swarm.create(name, ...options, "nginx");
+    const tasks = await swarm.create(name, ...options, "nginx");
     const urls = swarm.hosts.map(({ ip }) => `http://${ip}:${port}/`);
-    const clients = { urls, keepAlive: true, connections: 8, pauseMs: 200, timeoutMs: 60_000 };
+    // Each of the load's clients keeps a connection to each URL.
+    const connections = Math.ceil(drawsToReach(tasks.length) / urls.length);
+    const clients = { urls, keepAlive: true, connections, pauseMs: 275, timeoutMs: 60_000 };
     await using load = await startLoad(swarm.client(), clients);
-    await load.more(16);
+    const areOpen = async () => {
+      const ends = (await Promise.all(tasks.map(connectionsOf))).flat();
+      return ends.length >= connections * urls.length && ends;
+    };
+    const ends = await until(areOpen, { what: "the kept connections" });
+    assertSpread(
+      ends,
+      tasks.map(({ id }) => id),
+      "the kept connections",
+    );
     const askedAt = performance.now();
     await swarm.docker("service", "scale", "--detach", `${name}=1`);
     const isStopped = async () => {
@@ -314,6 +326,23 @@ export function healthAndDraining(swarmOf: () => Swarm): void {
     const areStopped = async () =>
       (await swarm.tasks("late")).every(({ Status }) => Status.State === "shutdown");
     await until(areStopped, { what: `the task ${what}` });
+  }
+
+  /** The task's ID, once for each of its connections with the lab's client. */
+  async function connectionsOf({ id, host, containerID }: RunningTask): Promise<readonly string[]> {
+    const place = await host.container(containerID);
+    const { stdout } = await place.exec([
+      "ss",
+      "-Htn",
+      "state",
+      "established",
+      "dst",
+      swarm.client().ip,
+    ]);
+    return stdout
+      .split("\n")
+      .filter(Boolean)
+      .map(() => id);
   }
 
   /** The port of the client that is connected to the late service through this host. */

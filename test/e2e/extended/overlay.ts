@@ -9,7 +9,9 @@ import type { Host } from "../../../src/lab/host.ts";
 import { parseAnswer } from "../../../src/lab/images.ts";
 import type { Place } from "../../../src/lab/place.ts";
 import { until } from "../../../src/lab/until.ts";
+import { bridgeName } from "../../../src/shared/mesh/overlay-links.ts";
 import { unharmed } from "../../support/load.ts";
+import { assertSpread, drawsToReach } from "../../support/random-spread.ts";
 import type { RunningTask, Swarm } from "../../support/swarm.ts";
 
 /** Two networks have this subnet. */
@@ -18,8 +20,6 @@ const SUBNET = ["--subnet", "10.77.0.0/24"];
 const ASK_AT_ONCE = "until wget -q -O - http://web/ 2>&1; do sleep 0.1; done; exec sleep 100000";
 /** Enough time for a kept connection during an update under load on a busy machine. */
 const LONG = ["--stop-grace-period", "3m"];
-/** Enough requests to reach both tasks. They miss one less than once in a million runs. */
-const ASKED = 21;
 /** For a busy machine. The simulation checks the limit of 3 s. */
 const NOTICED_MS = 30_000;
 /** Half the time for which a busy task counts as starting. */
@@ -63,8 +63,7 @@ export function overlayNetworks(swarmOf: () => Swarm): void {
     const virtualIP = await virtualIPOf(swarm, "web", "app");
     const addresses = await Promise.all(web.map(({ id }) => addressOf(swarm, id, "app")));
     for (const place of [...clients, ...(await containersOf(web))]) {
-      const met = await allServed(place, virtualIP);
-      assert.deepEqual([...met].sort(), addresses.toSorted());
+      assertSpread(await allServed(place, virtualIP, web.length), addresses, place.name);
     }
   });
 
@@ -178,9 +177,6 @@ export function overlayNetworks(swarmOf: () => Swarm): void {
   });
 
   test("networks with the same subnet are separate, and an internal one has no way out", async () => {
-    const bridgesOf = async (host: Host) =>
-      new Set((await host.execOk(["ip", "-o", "link"])).match(/\bwb[0-9a-f]{6}/g)).size;
-    const before = await Promise.all(swarm.hosts.map(bridgesOf));
     await swarm.docker("network", "create", "-d", "overlay", "--internal", ...SUBNET, "shut");
     const own = await swarm.create("own", "--network", "shut", "--mode", "global", "nginx");
     const [inApp, inShut] = await Promise.all([whereabouts(web, "app"), whereabouts(own, "shut")]);
@@ -196,10 +192,15 @@ export function overlayNetworks(swarmOf: () => Swarm): void {
       (await place.exec(["ip", "route", "get", swarm.client().ip])).code === 0;
     assert.deepEqual(await Promise.all(inApp.map(leadsOut)), [true, true]);
     assert.deepEqual(await Promise.all(inShut.map(leadsOut)), [false, false]);
+    const vni = '--format={{index .Options "com.docker.network.driver.overlay.vxlanid_list"}}';
+    const bridge = bridgeName(Number(await swarm.docker("network", "inspect", vni, "shut")));
+    const hasBridge = async (host: Host) =>
+      (await host.exec(["ip", "link", "show", bridge])).code === 0;
+    for (const host of swarm.hosts) assert.ok(await hasBridge(host), `${bridge} on ${host.name}`);
     await swarm.remove("own");
     await swarm.removeNetwork("shut");
-    for (const [index, host] of swarm.hosts.entries()) {
-      await until(async () => (await bridgesOf(host)) === before[index], {
+    for (const host of swarm.hosts) {
+      await until(async () => !(await hasBridge(host)), {
         what: `the network's bridge to be gone from ${host.name}`,
       });
     }
@@ -298,8 +299,8 @@ export function overlayNetworks(swarmOf: () => Swarm): void {
     const isNamed = async () => (await named(client, "tasks.web", "A")).includes(lost);
     await until(async () => !(await isNamed()), { what: "the name of the dead host's task to go" });
     const unnamed = since();
-    const met = await until(() => allServed(client, virtualIP), { what: "only living tasks" });
-    assert.ok(!met.has(lost));
+    const met = await until(() => allServed(client, virtualIP, 3), { what: "only living tasks" });
+    assert.ok(!met.includes(lost));
     const forgotten = since();
     const moved = async () => {
       const tasks = await swarm.running("web");
@@ -350,10 +351,10 @@ async function served(place: Place, address: string): Promise<string> {
   return /^server (.*)$/m.exec((await ask(place, address)).stdout)?.[1] ?? "";
 }
 
-/** The addresses of the servers that answered many requests, each on its own connection. */
-async function allServed(place: Place, address: string): Promise<ReadonlySet<string>> {
-  const asked = await ask(place, address, `?[1-${ASKED}]`);
-  return new Set([...asked.stdout.matchAll(/^server (.*)$/gm)].map(([, at = ""]) => at));
+/** The servers' addresses in the answers to enough new connections to reach so many tasks. */
+async function allServed(place: Place, address: string, tasks: number): Promise<readonly string[]> {
+  const asked = await ask(place, address, `?[1-${drawsToReach(tasks)}]`);
+  return Array.from(asked.stdout.matchAll(/^server (.*)$/gm), ([, at = ""]) => at);
 }
 
 async function ask(place: Place, address: string, query = "") {

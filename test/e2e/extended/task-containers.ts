@@ -4,6 +4,7 @@ import { after, before, test } from "node:test";
 import type { Host } from "../../../src/lab/host.ts";
 import { until } from "../../../src/lab/until.ts";
 import { KEEPER_SOCKET, type KeeperStatus } from "../../../src/node/keeper/protocol.ts";
+import { assertSpread, drawsToReach } from "../../support/random-spread.ts";
 import { type RunningTask, type Swarm, weft } from "../../support/swarm.ts";
 
 const PORT = 8_091;
@@ -11,8 +12,8 @@ const KILLED = ["--stop-signal", "SIGKILL"];
 const ON_WORKER = ["--constraint", "node.role==worker"];
 /** It answers with its hostname, which is the beginning of its container's ID. */
 const SERVER = ["busybox", "sh", "-c", "hostname >/index.html; exec httpd -f -h /"];
-/** With this many requests, a random choice misses one of two tasks once in 500 million times. */
-const REQUESTS = 30;
+/** They reach both tasks, so they also show that one of them gets no clients. */
+const REQUESTS = drawsToReach(2);
 const KEEPER_FILE = "/var/lib/weft/keeper/state.json";
 const HOSTS_FILES = "/var/lib/weft/agent/hosts";
 const SLOW = { timeoutMs: 90_000 };
@@ -47,7 +48,7 @@ export function taskContainers(swarmOf: () => Swarm): void {
       script,
       address,
     ]);
-    assert.deepEqual(new Set(answers.trim().split("\n")), new Set(tasks.map(nameOf)));
+    assertSpread(answers.trim().split("\n"), tasks.map(nameOf), `the answers at ${address}`);
   }
 
   async function keeperStatus(): Promise<KeeperStatus> {

@@ -13,14 +13,11 @@ import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
 import { unharmed } from "../../support/load.ts";
 import { type Probe, probe } from "../../support/probing.ts";
+import { assertSpread, drawsToReach } from "../../support/random-spread.ts";
 import { Swarm, weft } from "../../support/swarm.ts";
 import { difference, everythingOf, type Traces } from "../../support/traces.ts";
 
 const PORT = 8080;
-/**
- * Requests for each task through each address. A task that gets none by chance gets one in the next attempt.
- */
-const ASKED = 6;
 
 const without = (tool: string, packageName: string) =>
   existsSync(tool) ? false : `needs the package ${packageName}`;
@@ -162,18 +159,23 @@ describe("beside other firewalls", { skip: (await labUnavailable()) ?? false }, 
   /** All tasks answer through all nodes, from outside and from the hosts, and see their client's address. */
   async function assertServed(): Promise<void> {
     const addresses = swarm.hosts.flatMap(({ ip, ipv6 }) => [ip, ipv6]);
-    const count = swarm.hosts.length;
     const asks = addresses.flatMap((address) =>
-      Array.from({ length: count * ASKED }, () => ask(address)),
+      Array.from({ length: drawsToReach(swarm.hosts.length) }, () => ask(address)),
     );
     const look = async () => {
+      const tasks = await swarm.running("web");
+      assert.equal(tasks.length, swarm.hosts.length);
       const results = await probe(client, asks);
       for (const address of addresses) {
         const through = results.filter((result) => result.probe.address === address);
         const seen = address.includes(":") ? client.ipv6 : client.ip;
         assert.deepEqual([...new Set(through.map(({ error }) => error))], [undefined], address);
         assert.deepEqual([...new Set(through.map((result) => result.client))], [seen], address);
-        assert.equal(new Set(through.map(({ task }) => task)).size, count, `through ${address}`);
+        assertSpread(
+          through.map(({ task }) => task),
+          tasks.map(({ containerID }) => containerID.slice(0, 12)),
+          `the answers at ${address}`,
+        );
       }
       return true;
     };

@@ -5,6 +5,7 @@ import { parseAnswer } from "../../../src/lab/images.ts";
 import { startLoad } from "../../../src/lab/load.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
+import { assertSpread } from "../../support/random-spread.ts";
 import { Swarm, weft } from "../../support/swarm.ts";
 
 const CREATE =
@@ -38,7 +39,7 @@ describe("an update with a canary", { skip: (await labUnavailable()) ?? false },
   });
   after(() => swarm[Symbol.asyncDispose]());
 
-  it("gets its share and is promoted, and loses no request", async (t) => {
+  it("gets its share and is promoted, and loses no request", async () => {
     await swarm.docker(...CREATE.split(" "));
     const old = await swarm.forwarding("web");
     const urls = swarm.hosts.map(({ ip }) => `http://${ip}:8080/`);
@@ -52,10 +53,10 @@ describe("an update with a canary", { skip: (await labUnavailable()) ?? false },
       .execOk(["curl", "-sS", "-H", "Connection: close", urlRange]);
     const tasks = bodies.split(/^(?=task )/m).map((body) => parseAnswer(body).task);
     const isOld = (task: string) => old.some(({ containerID }) => containerID.startsWith(task));
-    const share = tasks.filter((task) => !isOld(task)).length;
-    t.diagnostic(`the canary answered ${share} of ${tasks.length} connections`);
-    // Six standard deviations around 50.
-    assert.ok(share > 8 && share < 92, `${share} of ${tasks.length}`);
+    assertSpread(
+      tasks.map((task) => (isOld(task) ? "old" : "canary")),
+      { canary: { share: 0.05, min: 9, max: 91 }, old: { share: 0.95 } },
+    );
     assert.match((await weft(swarm.manager, "why", "web")).stdout, /a canary waiting/);
     assert.equal((await weft(swarm.manager, "promote", "web")).stdout, "updating service web\n");
     await untilState("web", "completed");

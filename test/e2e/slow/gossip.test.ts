@@ -12,8 +12,8 @@ import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { unixHttp } from "../../../src/lab/unix-http.ts";
 import { until } from "../../../src/lab/until.ts";
 import { offloadCommand } from "../../support/link-offload.ts";
-import { type Probe, probe } from "../../support/probing.ts";
-import { Swarm, weft } from "../../support/swarm.ts";
+import { assertReaches } from "../../support/probing.ts";
+import { type RunningTask, Swarm, weft } from "../../support/swarm.ts";
 
 const skip = (await labUnavailable()) ?? false;
 
@@ -28,8 +28,6 @@ const SKEWED_CLOCK = new URL("../../support/skewed-clock.ts", import.meta.url).p
 const AHEAD = { NODE_OPTIONS: `--import=${SKEWED_CLOCK}`, WEFT_TEST_SKEW_MS: "98000" };
 const WEFT = join(REPOSITORY, "bin/weft");
 const PAUSE_MS = 1_000;
-/** With one dead endpoint of three, this many requests avoid it once in 10⁸. */
-const REQUESTS = 45;
 
 describe("gossip between nodes", { skip }, () => {
   let swarm: Swarm;
@@ -257,6 +255,7 @@ describe("gossip between nodes", { skip }, () => {
     );
     assert.ok(task);
     const { host } = task;
+    const local = (await swarm.running("web")).filter((each) => each.host === host);
     const cutAt = performance.now();
     await host.cut();
     await until(async () => (await swarm.readyNodes()) === 2, { what: "the gossip's verdict" });
@@ -266,15 +265,8 @@ describe("gossip between nodes", { skip }, () => {
       (await swarm.running(name)).some((other) => other.host !== host && other.id !== task.id);
     await until(isElsewhere, { what: "a successor on the other worker" });
     t.diagnostic(`replaced after ${Math.round(performance.now() - cutAt)} ms`);
-    const own = { kind: "http", address: "127.0.0.1", port: 8080 } as const;
-    const servesAlone = async () => {
-      const results = await probe(host, Array<Probe>(REQUESTS).fill(own));
-      const tasks = new Set(results.map(({ error, task }) => error ?? task));
-      return tasks.size === 1 && results.every(({ error }) => error === undefined);
-    };
-    await until(servesAlone, {
-      what: "it to use only its own task",
-    });
+    const own = { address: "127.0.0.1", port: 8080 };
+    await until(() => assertReaches(host, own, local), { what: "it to use only its own task" });
     await host.reconnect();
     const restoredAt = performance.now();
     await until(async () => (await swarm.readyNodes()) === 3, {
@@ -314,19 +306,19 @@ describe("gossip between nodes", { skip }, () => {
     };
     await until(allKnow, { what: "all nodes to use the new task" });
     await swarm.refusing(8081);
-    const ended = await containerOf(2);
+    const [n1, n2, n3] = [await taskOn(1), await taskOn(2), await taskOn(3)];
 
     await swarm.manager.killDaemon("SIGKILL");
     await swarm.host(3).engineOk(["exec", container, "touch", "/well"]);
     await swarm.answering(8081, [swarm.host(2), swarm.host(3)]);
 
-    await swarm.host(2).engineOk(["rm", "-f", ended]);
-    const took = await answeredByTasks(2, { via: 3 });
+    await swarm.host(2).engineOk(["rm", "-f", n2.containerID]);
+    const took = await answeredOnlyBy([n1, n3], { via: 3 });
     t.diagnostic(`a task that ended is forgotten on n3 after ${took} ms`);
 
     await swarm.host(3).crash();
     // The task of n1, where only the daemon is dead.
-    const crashTook = await answeredByTasks(1, { via: 2 });
+    const crashTook = await answeredOnlyBy([n1], { via: 2 });
     t.diagnostic(`a host that crashed is forgotten on n2 after ${crashTook} ms`);
     await swarm.refusing(8081, [swarm.host(2)]);
 
@@ -353,34 +345,25 @@ describe("gossip between nodes", { skip }, () => {
     assert.equal(await swarm.readyNodes(), 2);
   });
 
-  /**
-   * Waits until all of many requests through one host are answered, by exactly this many tasks. Returns the time
-   * it took.
-   */
-  async function answeredByTasks(count: number, { via }: { via: number }): Promise<number> {
+  /** Waits until these tasks answer all of many requests through one host. Returns the time it took. */
+  async function answeredOnlyBy(
+    tasks: readonly RunningTask[],
+    { via }: { via: number },
+  ): Promise<number> {
     const startedAt = performance.now();
-    const { ip } = swarm.host(via);
-    const requests = Array.from({ length: REQUESTS }, () => ({
-      kind: "http" as const,
-      address: ip,
-      port: 8080,
-    }));
-    return until(
-      async () => {
-        const results = await probe(swarm.client(), requests);
-        const tasks = new Set(results.map(({ task }) => task));
-        const isWhole = results.every(({ error }) => error === undefined);
-        // A connection to a dead endpoint is answered late by another one, so the end of all requests counts.
-        return isWhole && tasks.size === count && Math.round(performance.now() - startedAt);
-      },
-      { what: `a burst through n${via} answered by ${count} tasks`, timeoutMs: FORGOTTEN_MS_MAX },
-    );
+    const target = { address: swarm.host(via).ip, port: 8080 };
+    // A connection to a dead endpoint is answered late by another one, so the end of all requests counts.
+    await until(() => assertReaches(swarm.client(), target, tasks), {
+      what: `a burst through n${via} answered by ${tasks.length} tasks`,
+      timeoutMs: FORGOTTEN_MS_MAX,
+    });
+    return Math.round(performance.now() - startedAt);
   }
 
-  async function containerOf(number: number): Promise<string> {
+  async function taskOn(number: number): Promise<RunningTask> {
     const task = (await swarm.running("web")).find(({ host }) => host === swarm.host(number));
     assert.ok(task);
-    return task.containerID;
+    return task;
   }
 
   /** The gossip state of a host. Without the CLI, because it is read often. */

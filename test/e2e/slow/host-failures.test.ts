@@ -11,6 +11,7 @@ import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { unixHttp } from "../../../src/lab/unix-http.ts";
 import { until } from "../../../src/lab/until.ts";
 import { probe } from "../../support/probing.ts";
+import { drawsToReach } from "../../support/random-spread.ts";
 import { namesAreAnswered } from "../../support/serving.ts";
 import { type RunningTask, Swarm } from "../../support/swarm.ts";
 
@@ -20,7 +21,7 @@ const ELSEWHERE_MS = 60_000;
 /** The daemon waits a second for its Engine. The rest is for a busy machine. */
 const RESTARTED_MS = 45_000;
 /** Enough connections that both workers' tasks get some. */
-const LAST_CLIENTS = 16;
+const LAST_CLIENTS = drawsToReach(2);
 /** A download of some five seconds. */
 const SLOWLY = ["-r", "0-299999", "-o", "/dev/null"];
 /** The environment of a daemon under systemd, with a `systemctl` of the test. */

@@ -128,11 +128,10 @@ describe("a lab", { skip }, () => {
 
     await n1.loss(100, { direction: "to" });
     assert.equal(await reaches(n1.ip, 1), false);
-    const dropped = async () =>
-      (await n1.execOk(["cat", "/sys/class/net/eth0/statistics/tx_packets"])).trim();
-    const sentBefore = Number(await dropped());
+    // n2 has an entry for n1 again if the ping or its ARP request arrives.
+    await n2.execOk(["ip", "neighbour", "flush", "to", n1.ip]);
     await n1.exec(ping(n2.ip, 1));
-    assert.ok(Number(await dropped()) > sentBefore, "it still sends");
+    assert.notEqual(await n2.execOk(["ip", "neighbour", "show", n1.ip]), "", "it still sends");
     await n1.loss(0);
     assert.equal(await reaches(n1.ip), true);
 

@@ -15,12 +15,11 @@ import type { Machine } from "../../../src/lab/machine.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
 import { CUT_OFF } from "../../../src/node/agent/tasks/step.ts";
-import { probe } from "../../support/probing.ts";
+import { assertReaches, probe } from "../../support/probing.ts";
 import { Swarm, weft } from "../../support/swarm.ts";
 import { difference, everythingOf, type Traces } from "../../support/traces.ts";
 
 const PORT = 8080;
-/** Many more than members send each other in that time. */
 const STRANGE_PACKETS = 100;
 /**
  * A removed member is excluded as soon as the managers know. A change of address takes as long as a lost
@@ -201,21 +200,18 @@ describe("a member", { skip: (await labUnavailable()) ?? false }, () => {
     ]) {
       await outsider.execOk(["ip", ...command.split(" ")]);
     }
-    const before = await packetsOf(worker, "weft0", "in");
+    const own = `ip daddr ${task} udp dport 80`;
+    const sent = await countPackets(outsider, "postrouting", `oifname vx ${own}`);
+    const arrived = await countPackets(worker, "prerouting", `iifname weft0 ${own}`);
     const hello = `for time in {1..${STRANGE_PACKETS}}; do echo hello > /dev/udp/${task}/80; done`;
     await outsider.execOk(["bash", "-c", hello]);
-    assert.ok(
-      (await packetsOf(outsider, "vx", "out")) >= STRANGE_PACKETS,
-      "the stranger sent them",
-    );
-    // Members check their tunnels meanwhile, with a few packets.
-    const arrived = (await packetsOf(worker, "weft0", "in")) - before;
-    assert.ok(arrived < STRANGE_PACKETS / 2, `${arrived} packets arrived`);
+    assert.deepEqual([await sent(), await arrived()], [STRANGE_PACKETS, 0]);
     await outsider.execOk(["ip", "link", "del", "vx"]);
   });
 
   it("the cluster follows a member to another address", async () => {
     const moved = "192.168.99.151";
+    const tasks = await swarm.converged("web");
     // Otherwise the kernel removes the second address with the first.
     await worker.execOk(["sysctl", "-qw", "net.ipv4.conf.all.promote_secondaries=1"]);
     await worker.addAddress(`${moved}/24`);
@@ -225,11 +221,8 @@ describe("a member", { skip: (await labUnavailable()) ?? false }, () => {
       return peers.includes(moved) && !peers.includes(worker.ip);
     };
     await until(isKnown, { what: "the member's new address", timeoutMs: FOLLOWED_MS });
-    const isServed = async () => {
-      const urls = Array.from({ length: 4 }, () => `http://${moved}:${PORT}/`);
-      const { code } = await swarm.client().exec(["curl", "-fsS", "-m", "2", ...urls]);
-      return code === 0;
-    };
+    const isServed = async () =>
+      await assertReaches(swarm.client(), { address: moved, port: PORT, timeoutMs: 2_000 }, tasks);
     await until(isServed, { what: "both tasks to answer at the new address" });
     await gossips("n2", `${moved}:7946`, "alive");
     await worker.addAddress(`${worker.ip}/24`);
@@ -406,11 +399,19 @@ async function macOf(host: Host): Promise<string> {
   return /link\/ether (\S+)/.exec(shown)?.[1] ?? "";
 }
 
-/** Packets that a link has counted so far. */
-async function packetsOf(host: Machine, link: string, way: "in" | "out"): Promise<number> {
-  const table = await host.execOk(["cat", "/proc/net/dev"]);
-  const counters = new RegExp(`${link}:(.*)`).exec(table)?.[1]?.trim().split(/\s+/);
-  return Number(counters?.[way === "in" ? 1 : 9]);
+/** Counts the matching packets before all other rules. The returned function ends that, and resolves with their number. */
+async function countPackets(
+  machine: Machine,
+  hook: string,
+  match: string,
+): Promise<() => Promise<number>> {
+  const chain = `chain c { type filter hook ${hook} priority -500; ${match} counter; }`;
+  await machine.execOk(["nft", `table inet counted { ${chain}; }`]);
+  return async () => {
+    const listed = await machine.execOk(["nft", "list table inet counted"]);
+    await machine.execOk(["nft", "delete table inet counted"]);
+    return Number(/counter packets (\d+)/.exec(listed)?.[1]);
+  };
 }
 
 async function isAccepted(host: Host): Promise<boolean> {

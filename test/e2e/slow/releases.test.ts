@@ -10,7 +10,8 @@ import { releaseUnavailable } from "../../../src/lab/releases.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
 import { unharmed } from "../../support/load.ts";
-import { type Probe, probe } from "../../support/probing.ts";
+import { assertReaches, type Probe, probe } from "../../support/probing.ts";
+import { drawsToReach } from "../../support/random-spread.ts";
 import { type RunningTask, Swarm, weft } from "../../support/swarm.ts";
 import { assertSameTraces, type Traces, tracesOf } from "../../support/traces.ts";
 
@@ -19,8 +20,7 @@ const WEB_PORT = 8080;
 const DNS_PORT = 5300;
 /** The Engine's, in every container. */
 const RESOLVER = "127.0.0.11";
-/** Enough that a balanced port reaches each of two tasks. */
-const PROBES_EACH = 16;
+const PROBES_EACH = drawsToReach(RELEASES.length);
 
 const reasons = [await labUnavailable(), ...(await Promise.all(RELEASES.map(releaseUnavailable)))];
 const skip = reasons.find((reason) => reason !== undefined) ?? false;
@@ -52,15 +52,10 @@ describe("a cluster of Debian 12 and Debian 13", { skip }, () => {
       swarm.create("web", "--mode", "global", "-p", `${WEB_PORT}:80`, "nginx"),
       swarm.create("dns", "--mode", "global", "-p", `${DNS_PORT}:53/udp`, "dns-cache"),
     ]);
+    const tasks = await swarm.forwarding("web");
     await swarm.answering(WEB_PORT);
-    for (const { name, ip: address } of swarm.hosts) {
-      const request = { kind: "http", address, port: WEB_PORT } as const;
-      const reachesBoth = async () => {
-        const results = await probe(swarm.client(), Array(PROBES_EACH).fill(request));
-        return new Set(results.flatMap(({ error, task }) => (error ? [] : [task]))).size === 2;
-      };
-      await until(reachesBoth, { what: `both tasks to answer through ${name}` });
-      const web = await answered(request);
+    for (const { ip: address } of swarm.hosts) {
+      const web = await assertReaches(swarm.client(), { address, port: WEB_PORT }, tasks);
       assert.deepEqual(new Set(web.map(({ client }) => client)), new Set([swarm.client().ip]));
       await answered({ kind: "dns", address, port: DNS_PORT });
     }

@@ -122,6 +122,6 @@ describe("stacks", { skip: (await labUnavailable()) ?? false }, () => {
       squares,
       jobs.map((job) => job ** 2),
     );
-    assert.ok(new Set(results.map(([slot]) => slot)).size > 1, "several workers took part");
+    assert.deepEqual(new Set(results.map(([slot]) => slot)), new Set([1, 2, 3]));
   });
 });

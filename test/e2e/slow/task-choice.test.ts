@@ -16,6 +16,7 @@ import { unharmed } from "../../support/load.ts";
 import { Guide } from "../../support/manual/guide.ts";
 import { ownObjects } from "../../support/own-objects.ts";
 import { probe } from "../../support/probing.ts";
+import { assertSpread } from "../../support/random-spread.ts";
 import { type RunningTask, Swarm, weft } from "../../support/swarm.ts";
 
 const PAGE = readFileSync(join(REPOSITORY, "docs/guides/balancing.md"), "utf8");
@@ -126,11 +127,12 @@ describe("the choice of a task", { skip }, () => {
         ...WAIT,
       });
       for (const host of swarm.hosts) {
-        const count = (await answersOf(host, port, 400)).filter(
-          (one) => !stable.includes(one),
-        ).length;
-        // Other counts have a chance below 1 in 10^8.
-        assert.ok(count >= 35 && count <= 130, `${count} of 400 through ${host.name}`);
+        const answers = await answersOf(host, port, 400);
+        assertSpread(
+          answers.map((one) => (stable.includes(one) ? "stable" : "canary")),
+          { canary: { share: 0.2, min: 35, max: 130 }, stable: { share: 0.8 } },
+          `the answers through ${host.name}`,
+        );
       }
       const { stdout } = await weft(swarm.manager, "trace", web);
       assert.match(stdout, /^20% of connections$[^]*^80% of connections$/m);
