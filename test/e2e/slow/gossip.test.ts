@@ -27,7 +27,6 @@ const NAMED_MS_MAX = 120_000;
 const SKEWED_CLOCK = new URL("../../support/skewed-clock.ts", import.meta.url).pathname;
 const AHEAD = { NODE_OPTIONS: `--import=${SKEWED_CLOCK}`, WEFT_TEST_SKEW_MS: "98000" };
 const WEFT = join(REPOSITORY, "bin/weft");
-const PAUSE_MS = 1_000;
 
 describe("gossip between nodes", { skip }, () => {
   let swarm: Swarm;
@@ -142,37 +141,6 @@ describe("gossip between nodes", { skip }, () => {
     assert.match(refused.stderr, /spreads already/);
     assert.match((await weft(swarm.host(3), "gossip", "rotate-key")).stderr, /not a swarm manager/);
     for (const host of swarm.hosts) await seesAllAlive(host);
-  });
-
-  test("a daemon that stops for a second three times, with 5 % packet loss, is not declared dead", async (t) => {
-    const host = swarm.host(3);
-    const before = await until(
-      async () => {
-        const tasks = (await swarm.running("web")).map(({ id }) => id).toSorted();
-        return tasks.length === 3 && tasks;
-      },
-      { what: "three tasks of web" },
-    );
-    const given = /node does not answer.* verdict=down/g;
-    const verdicts = () => swarm.manager.daemonLog().match(given)?.length ?? 0;
-    const verdictsBefore = verdicts();
-    await host.loss(5);
-    for (let each = 0; each < 3; each++) {
-      await host.pauseDaemon(PAUSE_MS);
-      const pausedUntil = performance.now();
-      const haveAnswered = async () => {
-        const { Members } = await gossipOf(host);
-        const sinceMs = performance.now() - pausedUntil;
-        // A node reports no time for itself.
-        return Members.every(({ AnsweredMsAgo = 0 }) => AnsweredMsAgo < sinceMs);
-      };
-      await until(haveAnswered, { what: "n3 to have asked the others after its pause" });
-    }
-    await host.loss(0);
-    t.diagnostic(`the gossip's own verdicts on n3: ${accusationsOf(swarm.host(2))} on n2`);
-    assert.equal(verdicts(), verdictsBefore);
-    assert.equal(await swarm.readyNodes(), 3);
-    assert.deepEqual((await swarm.running("web")).map(({ id }) => id).toSorted(), before);
     await healed;
   });
 
@@ -218,7 +186,6 @@ describe("gossip between nodes", { skip }, () => {
     await swarm.allReady();
     await Promise.all(["n2", "n3"].map((name) => isNamedNoMore(name, "its address")));
     for (const each of swarm.hosts) await seesAllAlive(each);
-    await healed;
   });
 
   test("a broken path to the leader leaves a database to the nodes that reach it", async () => {
@@ -371,10 +338,6 @@ describe("gossip between nodes", { skip }, () => {
     const { status, body } = await unixHttp(host.weftSocket, { path: "/weft/gossip" });
     assert.equal(status, 200, body);
     return JSON.parse(body) as GossipAnswer;
-  }
-
-  function accusationsOf(host: Host): number {
-    return host.daemonLog().split("member failed").length - 1;
   }
 
   async function isNamed(node: string, problem: string | RegExp): Promise<void> {

@@ -136,6 +136,45 @@ scenario(
 );
 
 scenario(
+  "silences: a daemon that stops for a second three times, with 5 % packet loss, is never down and keeps its task",
+  { nodes: 3, managers: 1 },
+  async ({ cluster, random, converge }) => {
+    const { world, nodes } = cluster;
+    const TaskTemplate = { ContainerSpec: { Image } };
+    await converge();
+    await create(cluster, random, { Name: "web1", TaskTemplate, Mode: { Global: {} } });
+    await converge();
+    const worker = nodes[2] as SimNode;
+    const programs = new Set(cluster.programs);
+    const watch = async (forMs: number) => {
+      for (let left = forMs; left > 0; left -= 100) {
+        await world.sleep(100);
+        for (const node of nodes) assert.notEqual(cluster.objectOf(node)?.status.state, "down");
+        assert.equal(programs.symmetricDifference(new Set(cluster.programs)).size, 0);
+      }
+    };
+    const repairs = nodes
+      .slice(0, 2)
+      .flatMap(({ host }) => [
+        world.network.impair(host, worker.host, { loss: 0.05 }),
+        world.network.impair(worker.host, host, { loss: 0.05 }),
+      ]);
+    for (let pause = 0; pause < 3; pause++) {
+      worker.daemon?.pause();
+      await watch(1_000);
+      worker.daemon?.resume();
+      await watch(1_000);
+    }
+    for (const repair of repairs) repair();
+    await watch(25_000);
+    assert.deepEqual(
+      nodes.map((node) => cluster.objectOf(node)?.status.state),
+      ["ready", "ready", "ready"],
+    );
+  },
+);
+
+scenario(
   "silences: a replaced task names its cause, also after its node's return",
   SIZE,
   async (stage) => {
