@@ -132,7 +132,7 @@ function isLeft(snapshot: Snapshot, task: Task, { node, record, writer }: Start)
 }
 
 function isAtOrBelow(path: string, directory: string): boolean {
-  return !posix.relative(directory, path).startsWith("..");
+  return posix.relative(directory, path).split("/")[0] !== "..";
 }
 
 /** By replica, the oldest first. */
