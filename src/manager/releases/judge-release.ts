@@ -1,5 +1,5 @@
 /** Judges a release that has no final result yet, from a snapshot. Pure. */
-import type { Service, ServiceSpec, Task } from "../../shared/cluster/objects.ts";
+import { isJob, type Service, type ServiceSpec, type Task } from "../../shared/cluster/objects.ts";
 import { canaryWaitOf } from "../../shared/cluster/services/canary.ts";
 import { keepsData } from "../../shared/cluster/tasks/failover.ts";
 import { isHealthy, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
@@ -53,6 +53,8 @@ export function judgeRelease(
   const pauses = (name: string) => release.choices[name]?.includes("pause") === true;
   const starts = judged.map(({ service }) => answersFromMs(snapshot, service));
   const failed = judged.flatMap((each, at) => {
+    // A job's later run is not part of its release.
+    if (release.state.kind === "good" && isJob(each.spec)) return [];
     const countsFromMs = Math.max(Date.parse(release.createdAt), ...starts.toSpliced(at, 1));
     const failure = failureIn({ snapshot, nowMs, countsFromMs }, each.service, pauses(each.name));
     return failure ? { failure, undoes: isNew(each) && !pauses(each.name) } : [];

@@ -2,7 +2,6 @@
 import type { Clock, Timer } from "../../base/clock.ts";
 import { Reconciler, type Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
-import { isJob } from "../../shared/cluster/objects.ts";
 import {
   deleteRelease,
   isReleaseRecord,
@@ -14,7 +13,7 @@ import {
   wayBackOf,
 } from "../store/records/releases.ts";
 import type { Change, Store, Transaction } from "../store/store.ts";
-import { judgeRelease, type Verdict } from "./judge-release.ts";
+import { judgeRelease } from "./judge-release.ts";
 import { servicesOfStack } from "./running-release.ts";
 import { PROVEN_AFTER_MS } from "./service-failure.ts";
 import { undoRelease } from "./undo.ts";
@@ -120,7 +119,8 @@ function nextState(tx: Transaction, release: Release, nowMs: number): ReleaseSta
   const verdict = judgeRelease(tx, release, way, nowMs);
   const at = new Date(nowMs).toISOString();
   const { state } = release;
-  if (state.kind === "good" && !isLateCrash(release, verdict)) {
+  const isLateCrash = verdict.kind === "failed" && verdict.undoes;
+  if (state.kind === "good" && !isLateCrash) {
     const isOver = verdict.kind === "replaced" || nowMs - Date.parse(state.at) > PROVEN_AFTER_MS;
     return isOver ? { kind: "good", at: state.at } : undefined;
   }
@@ -143,12 +143,6 @@ function nextState(tx: Transaction, release: Release, nowMs: number): ReleaseSta
         : { ...failed, isUndone: false, stayed: [], way };
     }
   }
-}
-
-/** A job's later run is not part of its release. */
-function isLateCrash({ specs }: Release, verdict: Verdict): boolean {
-  if (verdict.kind !== "failed" || !verdict.undoes) return false;
-  return specs.some((spec) => spec.name === verdict.failure.service && !isJob(spec));
 }
 
 /** The final state of a release whose services have another writer. A good or failed one keeps its result. */
