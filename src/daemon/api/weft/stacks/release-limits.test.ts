@@ -1,4 +1,4 @@
-/** What a release must leave alone: the failures that do not count, and the services that an undo keeps. */
+/** The limits of a release: the failures that do not count, and the services that an undo keeps. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
