@@ -276,3 +276,21 @@ for (const [what, report, ...expected] of REPORTS) {
     assert.deepEqual(changesOf(report), expected);
   });
 }
+
+test("a joining host's copy is given up only if a connected node has all of its writes", () => {
+  const isGivenUp = (
+    reported: EncodedStoredRecord,
+    original: Node,
+    tasks: readonly Task[] = [],
+  ) => {
+    const node = nodeWith("n1", [reported]);
+    const { description: _, ...joining } = nodeWith("n1");
+    const changes = readReport(storeWith([node, original], [SERVICE], tasks), joining, node);
+    return changes.some(({ kind }) => kind === "give up");
+  };
+  const both = written(6, { writers: TWO_WRITERS });
+  assert.ok(isGivenUp(written(5), nodeWith("n2", [both])));
+  assert.ok(isGivenUp(written(5), HOME, [taskOf(SERVICE, { id: "t5", nodeID: "n2" })]));
+  assert.ok(!isGivenUp(both, nodeWith("n2", [written(5)])));
+  assert.ok(!isGivenUp(written(5), nodeWith("n2", [both], { state: "down" })));
+});
