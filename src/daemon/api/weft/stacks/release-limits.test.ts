@@ -6,6 +6,7 @@ import {
   releasesOf,
   wayBackOf,
 } from "../../../../manager/store/records/releases.ts";
+import { isStopFirst } from "../../../../shared/cluster/services/update-config.ts";
 import { body, ReleasedStack } from "./testing/released-stack.ts";
 
 const NO_RESTART = { task: { RestartPolicy: { Condition: "none" } } };
@@ -82,6 +83,42 @@ describe("an undo", () => {
     await stack.deploy([task("done:1", JOB), web("v1")]);
     await stack.deploy([web("crash")], PRUNE);
     assert.deepEqual(stack.running, { web: "v1" });
+  });
+
+  it("starts a pruned service again, although the job before it has failed", async () => {
+    await using stack = await ReleasedStack.start();
+    await stack.deploy([task("done:1", JOB), web("v1", { labels: { "weft.after": "task" } })]);
+    const { Reason } = await stack.deploy([task("crash", JOB)], PRUNE);
+    assert.deepEqual([Reason, stack.running["web"]], ["shop_task: the job has failed", "v1"]);
+  });
+
+  it("stops the failed version first if that writes files, or if the file asks for it", async () => {
+    const port = { EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 8080 }] } };
+    for (const [more, expected] of [
+      [{}, false],
+      [{ container: MOUNTS }, true],
+      [{ RollbackConfig: { Order: "stop-first" } }, true],
+    ] as const) {
+      await using stack = await ReleasedStack.start();
+      await stack.deploy([web("v1", port), worker("v1")]);
+      await stack.deploy([web("v2", { ...port, ...more }), worker("crash")]);
+      const service = stack.service("web");
+      assert.deepEqual([imageOf(stack, "web"), isStopFirst(service)], ["v1", expected]);
+      assert.match(
+        service.updateStatus?.failure?.error ?? "",
+        /release 2 has failed at shop_worker/,
+      );
+    }
+  });
+
+  it("gives no service a version that has never worked", async () => {
+    await using stack = await ReleasedStack.start();
+    await stack.deploy([web("crash"), worker("v1")]);
+    await stack.deploy([web("v2"), worker("crash")]);
+    assert.deepEqual(
+      [stack.running, stays(stack)],
+      [{ web: "v2", worker: "v1" }, ["shop_web new"]],
+    );
   });
 
   it("keeps the logins of changed and pruned services", async () => {
@@ -179,6 +216,18 @@ describe("a release is not undone", () => {
       const { Result } = await stack.deploy([web("w1", replicas(2)), worker(version)]);
       assert.deepEqual([Result, stack.running["worker"]], ["failed", expected]);
     }
+  });
+
+  it("but has failed, if one crash pauses an update as the file asks", async () => {
+    await using stack = await ReleasedStack.start();
+    const more = { ...replicas(2), UpdateConfig: { Parallelism: 1, FailureAction: "pause" } };
+    await stack.deploy([web("v1", more)]);
+    await stack.commit([web("crash", more)]);
+    const { Reason, Failure } = await stack.wait(2);
+    assert.deepEqual(
+      [Reason, Failure?.IsUndone],
+      ["shop_web: a failure has paused its update", false],
+    );
   });
 
   it("for failures within the file's ratio", async () => {
