@@ -4,11 +4,12 @@ import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import { buffer, json } from "node:stream/consumers";
 import { pipeline } from "node:stream/promises";
 import { type Json, listOf, recordOf, stringOf } from "../../base/data/decode.ts";
-import { InvalidParameterError, messageOf, UnavailableError } from "../../base/errors.ts";
+import { InvalidParameterError, messageOf } from "../../base/errors.ts";
 import { newID } from "../../base/ids.ts";
-import { createServer, request } from "../../base/net/node-http.ts";
+import { createServer } from "../../base/net/node-http.ts";
 import { isBuildName } from "../../shared/cluster/build-names.ts";
 import { fullNameOf } from "../../shared/cluster/image-names.ts";
+import { sendToDaemon } from "./daemon-socket.ts";
 import { LOGIN_HEADER, type LookupAnswer, type RegistryLookups } from "./registry-lookups.ts";
 
 /** The bodies of the creations and updates, by the first part of their path. */
@@ -60,7 +61,7 @@ async function answer(
   incoming: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
-  const { method = "", url = "" } = incoming;
+  const { method = "", url = "", headers } = incoming;
   const body = await buffer(incoming);
   const [, name, rest] = PATH.exec(url) ?? [];
   const kind = name as Kind | undefined;
@@ -79,11 +80,14 @@ async function answer(
   if (kind === "networks" && rest === undefined) return reply(response, 200, []);
   const image = LOOKUP.exec(url)?.[1];
   if (image !== undefined) {
-    const login = String(incoming.headers[LOGIN_HEADER] ?? "");
+    const login = String(headers[LOGIN_HEADER] ?? "");
     const found = await lookUp(init, logins, decodeURIComponent(image), login);
     return void response.writeHead(found.status, JSON_TYPE).end(found.body);
   }
-  const passed = await pass(init, incoming, body);
+  const passed = await sendToDaemon(
+    { socketPath: init.daemonSocketPath, method, path: url, headers },
+    body,
+  );
   const isPayloadList = (kind === "secrets" || kind === "configs") && rest === undefined;
   if (held !== undefined && isPayloadList && passed.statusCode === 200) {
     // The CLI looks for the IDs of those that it has just created.
@@ -113,20 +117,6 @@ function loginOf({ Labels }: Json, logins: Logins): string | undefined {
   const image = stringOf(recordOf(Labels)["com.docker.stack.image"]) ?? "";
   if (isBuildName(image)) return "";
   return logins.get(fullNameOf(image));
-}
-
-function pass(
-  { daemonSocketPath: socketPath }: CliProxyInit,
-  { method, url: path, headers }: IncomingMessage,
-  body: Buffer,
-): Promise<IncomingMessage> {
-  return new Promise((resolve, reject) => {
-    request({ socketPath, method, path, headers }, resolve)
-      .on("error", (cause) =>
-        reject(new UnavailableError(`the daemon did not answer: ${cause.message}`, { cause })),
-      )
-      .end(body);
-  });
 }
 
 function hasCredentials(login: string): boolean {

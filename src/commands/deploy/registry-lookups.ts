@@ -10,7 +10,7 @@ import {
   isImageID,
   parseImageReference,
 } from "../../shared/cluster/image-names.ts";
-import { type DaemonLink, send } from "../cli/connection/daemon-request.ts";
+import { sendToDaemon } from "./daemon-socket.ts";
 
 export const LOGIN_HEADER = "x-registry-auth";
 /** Further images wait for their turn. Over SSH, each lookup may take one of sshd's ten sessions. */
@@ -22,11 +22,11 @@ export interface LookupAnswer {
 }
 
 export class RegistryLookups {
-  readonly #link: DaemonLink;
+  readonly #socketPath: string;
   readonly #answers = new Map<string, Promise<LookupAnswer>>();
 
   constructor(socketPath: string) {
-    this.#link = { kind: "socket", name: "the daemon", socketPath };
+    this.#socketPath = socketPath;
   }
 
   /** `login` is a value of the header X-Registry-Auth. */
@@ -48,7 +48,8 @@ export class RegistryLookups {
   }
 
   async #send(image: string, login: string): Promise<LookupAnswer> {
-    const answer = await send(this.#link, {
+    const answer = await sendToDaemon({
+      socketPath: this.#socketPath,
       path: `/distribution/${encodeURI(image)}/json`,
       headers: login === "" ? {} : { [LOGIN_HEADER]: login },
     });
