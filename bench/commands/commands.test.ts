@@ -21,11 +21,12 @@ test("the table has medians, and the manual gets only the deploys", () => {
   const [Weft, size] = [[9_000, 1_000, 2_000].map(sample), "10 services"];
   const results = [
     { title: "weft why", size, samples: { Weft, "Docker Swarm": [] } },
-    { title: "weft rollback", size, samples: { Weft, "Docker Swarm": [sample(500)] } },
+    { title: "weft deploy", size, samples: { Weft, "Docker Swarm": [sample(500)] } },
   ];
   const [whole, summary] = [renderCommands, summarizeCommands].map((render) =>
-    render({ rounds: 3, results }).replaceAll(/ +/g, " "),
+    render({ rounds: 3, results, hangs: ["logs"] }).replaceAll(/ +/g, " "),
   );
   assert.match(whole ?? "", /^weft why 10 services 2.00 \/ – 0.10 \/ – 0.30 \/ – 0.20 32 \/ –$/m);
-  assert.match(summary ?? "", /time\nweft rollback 10 services 2.00 \/ 0.50 0.40 \/ 0.40$/);
+  assert.match(whole ?? "", /hung in 1 of 3 rounds: logs$/);
+  assert.match(summary ?? "", /time\nweft deploy 10 services 2.00 \/ 0.50 0.40 \/ 0.40$/);
 });

@@ -17,7 +17,7 @@ const QUICK = { sizes: [10], rounds: 1 };
 /** A stack without tasks has this many times the services. */
 const WIDTH = 3;
 
-export const DEPLOY_TITLES = {
+const DEPLOY_TITLES = {
   first: "weft deploy, first",
   unchanged: "weft deploy, unchanged",
   changed: "weft deploy, one changed",
@@ -34,6 +34,8 @@ export interface CommandResult {
 export interface CommandsReport {
   readonly rounds: number;
   readonly results: readonly CommandResult[];
+  /** The row of each round in which Docker Swarm's command has hung. */
+  readonly hangs: readonly string[];
 }
 
 /** One cluster's turn. */
@@ -55,6 +57,7 @@ export async function benchCommands(
   const isSelected = (title: string) =>
     options.rows.length === 0 || options.rows.some((text) => title.includes(text));
   const results = new Map<string, CommandResult>();
+  const hangs: string[] = [];
   for (const kind of KINDS) {
     progress.part(`Commands: a manager and a worker with ${kind}`);
     await using lab = await Lab.create({
@@ -70,7 +73,8 @@ export async function benchCommands(
       if (typed === undefined) return;
       progress.step(`${title}: ${size}`);
       const sample = await watch.measure(typed);
-      if (!isSelected(title)) return;
+      if (sample === undefined) hangs.push(`${title}, ${size}`);
+      if (sample === undefined || !isSelected(title)) return;
       const result = results.getOrInsert(`${title} ${size}`, {
         title,
         size,
@@ -83,7 +87,7 @@ export async function benchCommands(
     for (const services of sizes) await withoutTasks(turn, services * WIDTH);
     if (results.size === 0) throw new InvalidParameterError("--row selects no row of commands");
   }
-  return { rounds, results: [...results.values()] };
+  return { rounds, results: [...results.values()], hangs };
 }
 
 /** Follows a stack from its first deploy to its removal. */

@@ -29,6 +29,7 @@ export function readingRows(project: Project, container: string): readonly Row[]
   const logs = (command: string, lines: number) => typed(command, lines, new RegExp(` ${LINE}$`));
   const lines = (count: number) => `${(count * LINES).toLocaleString("en-US")} lines`;
   const serviceLogs = logs(`docker service logs ${stack}_web`, replicas * LINES);
+  const swarmLogs = { ...serviceLogs, mayHang: true } as const;
   const complete = / (\d+)\/\1 /;
   const volume = new RegExp(`\\b${stack}_data-\\d`);
   return [
@@ -45,7 +46,7 @@ export function readingRows(project: Project, container: string): readonly Row[]
       title: "weft logs SERVICE",
       size: lines(replicas),
       weft: logs(`weft logs ${stack}_web`, replicas * LINES),
-      swarm: serviceLogs,
+      swarm: swarmLogs,
     },
     {
       title: "weft logs STACK",
@@ -66,7 +67,7 @@ export function readingRows(project: Project, container: string): readonly Row[]
         /./,
       ),
     },
-    { title: "docker service logs", size: lines(replicas), weft: serviceLogs, swarm: serviceLogs },
+    { title: "docker service logs", size: lines(replicas), weft: serviceLogs, swarm: swarmLogs },
     docker("docker service ls", "", services, complete),
     docker("docker service ps", `${stack}_web`, replicas, /Running +Running/),
     docker("docker stack ls", "", 1, new RegExp(`^${stack} +${services}\\b`)),

@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { REPOSITORY } from "../../src/lab/directories.ts";
 import { COMPOSE, NEWEST_CLI } from "../../src/lab/docker-clis.ts";
-import { LabError } from "../../src/lab/errors.ts";
+import { CommandError, LabError } from "../../src/lab/errors.ts";
 import type { Lab } from "../../src/lab/lab.ts";
 import { labEnvironment, lastLines } from "../../src/lab/process.ts";
 import type { Cluster } from "../control/cluster.ts";
@@ -13,6 +13,8 @@ import { type CPUTime, meterHosts } from "../starts/host-cpu.ts";
 const HOME = "/run/bench";
 export const FILE = `${HOME}/compose.yaml`;
 const COMMAND_MS_MAX = 600_000;
+/** A command that may hang is ended after this time, with the status of `timeout`. */
+const HANG = { seconds: 10, status: 124 };
 
 export interface Sample {
   readonly wallMs: number;
@@ -30,6 +32,8 @@ export interface Typed {
   readonly command: string;
   /** The output has exactly this many lines that match. */
   readonly prints: readonly [count: number, line: RegExp];
+  /** Docker Swarm's logs often stop before their end (moby/moby#38640). */
+  readonly mayHang?: true;
   /** Waits for the command's effect. For new tasks, it resolves with the time at which the last one began to run. */
   readonly effect?: () => Promise<number | undefined>;
 }
@@ -51,8 +55,8 @@ export class Stopwatch {
     writeFileSync(this.cluster.manager.path(FILE), file);
   }
 
-  /** Throws if the command fails, or prints a wrong result. */
-  async measure({ command, prints, effect }: Typed): Promise<Sample> {
+  /** Throws if the command fails, or prints a wrong result. Undefined if it may hang, and does. */
+  async measure({ command, prints, effect, mayHang }: Typed): Promise<Sample | undefined> {
     const { manager, kind } = this.cluster;
     const env = {
       PATH: [join(REPOSITORY, "bin"), dirname(NEWEST_CLI), labEnvironment()["PATH"]].join(":"),
@@ -62,11 +66,12 @@ export class Stopwatch {
     };
     const time = ["time", "--format=%e %U %S %M", `--output=${HOME}/time`];
     const [before, startedAt] = [this.#readCPUTime(), Date.now()];
-    const output = await manager.execOk([...time, "sh", "-c", `exec ${command}`], {
-      env,
-      timeoutMs: COMMAND_MS_MAX,
-    });
-    requireLines(command, output, prints);
+    const limit = mayHang ? ["timeout", `${HANG.seconds}`] : [];
+    const argv = [...time, ...limit, "sh", "-c", `exec ${command}`];
+    const { code, stdout, stderr } = await manager.exec(argv, { env, timeoutMs: COMMAND_MS_MAX });
+    if (mayHang && code === HANG.status) return undefined;
+    if (code !== 0) throw new CommandError([command], code, lastLines(stdout + stderr));
+    requireLines(command, stdout, prints);
     const runningAt = await effect?.();
     const after = this.#readCPUTime();
     const [wallS = 0, userS = 0, systemS = 0, peakKiB = 0] = readFileSync(

@@ -1,7 +1,7 @@
 /** The part "commands" as tables of medians. Pure. */
 import { median } from "../stats.ts";
 import { figure, renderTable } from "../table.ts";
-import { type CommandResult, type CommandsReport, DEPLOY_TITLES } from "./commands.ts";
+import { type CommandResult, type CommandsReport } from "./commands.ts";
 import type { Sample } from "./stopwatch.ts";
 
 type Figure = (samples: readonly Sample[]) => string;
@@ -27,9 +27,9 @@ function both(title: string, of: Figure) {
   return { title, cell };
 }
 
-export function renderCommands({ rounds, results }: CommandsReport): string {
+export function renderCommands({ rounds, results, hangs }: CommandsReport): string {
   const own = seconds(({ hosts }) => hosts.ownMs);
-  return render(`Commands: seconds, medians of ${rounds}; Weft / Docker Swarm`, results, [
+  const table = render(`Commands: seconds, medians of ${rounds}; Weft / Docker Swarm`, results, [
     both("ends", ends),
     both("tasks run", running),
     both(
@@ -43,14 +43,18 @@ export function renderCommands({ rounds, results }: CommandsReport): string {
     { title: "Weft's own", cell: ({ samples }) => own(samples.Weft) },
     both("its MiB", memory),
   ]);
+  const notes = [...Map.groupBy(hangs, (row) => row)].map(
+    ([row, { length }]) =>
+      `Docker Swarm's command has hung in ${length} of ${rounds} rounds: ${row}`,
+  );
+  return [table, ...notes].join("\n");
 }
 
 /** The deploys, for the manual. */
 export function summarizeCommands({ rounds, results }: CommandsReport): string {
-  const titles: readonly string[] = Object.values(DEPLOY_TITLES);
   return render(
     `Commands: seconds, medians of ${rounds}; Weft / Docker Swarm`,
-    results.filter(({ title }) => titles.includes(title)),
+    results.filter(({ title }) => title.startsWith("weft deploy")),
     [
       both("tasks run", running),
       both("ends", ends),
