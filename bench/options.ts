@@ -8,7 +8,6 @@ export const PARTS = [
   "control",
   "commands",
   "starts",
-  "updates",
   "images",
   "drains",
   "https",
@@ -45,7 +44,6 @@ Measures Weft on hosts of the lab. Needs root. Parts:
   control     joining, deploying and stopping, compared with Docker Swarm
   commands    deploy, logs, why and the other commands of daily work at two sizes, compared with Docker Swarm
   starts      CPU time for a task's start on two Docker Engines, compared with Docker Swarm
-  updates     replacing a service's tasks, compared with Docker Swarm
   images      a deploy of one changed file in an image of 300 MB, compared with Docker Swarm and a registry
   drains      requests that an update loses, by protocol and server, compared with a stop signal at once
   https       host names: requests for each core, lost requests and changed routes, compared with Traefik and Caddy

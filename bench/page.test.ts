@@ -19,34 +19,32 @@ const report: Report = {
   },
 };
 
-const updates = {
-  clusters: [{ kind: "Weft", rounds: [{ tookMs: 2_100, stopMs: 284, startMs: 723 }] }],
-} as never;
+const starts = { starts: 10, engines: [] };
 const markers = (part: string) => `<!-- bench ${part} -->\n<!-- end ${part} -->\n`;
 
 test("a table replaces the old one, below its command and hardware, and the rest of the page stays", () => {
-  const page = "# Page\n<!-- bench updates -->\nold\n<!-- end updates -->\nnotes\n";
-  const filled = fillPage(page, { ...report, updates });
+  const page = "# Page\n<!-- bench starts -->\nold\n<!-- end starts -->\nnotes\n";
+  const filled = fillPage(page, { ...report, starts });
   assert.deepEqual(filled.split("\n").slice(0, 4), [
     "# Page",
-    "<!-- bench updates -->",
+    "<!-- bench starts -->",
     "```text",
-    "make bench PART=updates  # 2 cores of a processor, Linux 6.18.1",
+    "make bench PART=starts  # 2 cores of a processor, Linux 6.18.1",
   ]);
-  assert.match(filled, /two tasks replaced +2\.10 s/);
-  assert.match(filled, /```\n<!-- end updates -->\nnotes\n$/);
+  assert.match(filled, /mean of 10/);
+  assert.match(filled, /```\n<!-- end starts -->\nnotes\n$/);
   assert.doesNotMatch(filled + chartCaption(report), /old|2026/);
-  assert.equal(fillPage(filled, { ...report, updates }), filled);
+  assert.equal(fillPage(filled, { ...report, starts }), filled);
 });
 
 test("the command of a quick run says so", () => {
-  const filled = fillPage(markers("updates"), { ...report, updates, isQuick: true });
-  assert.match(filled, /^make bench PART=updates BENCH=--quick /m);
+  const filled = fillPage(markers("starts"), { ...report, starts, isQuick: true });
+  assert.match(filled, /^make bench PART=starts BENCH=--quick /m);
 });
 
 test("a run on a busy machine is printed with a warning, and writes no page", () => {
-  const busy = { ...report, updates, machine: { ...report.machine, busyBefore: 0.05 } };
-  assert.throws(() => fillPage(markers("updates"), busy), /need an idle machine, .* used 5 %/);
+  const busy = { ...report, starts, machine: { ...report.machine, busyBefore: 0.05 } };
+  assert.throws(() => fillPage(markers("starts"), busy), /need an idle machine, .* used 5 %/);
   assert.match(renderReport(busy), /Do not trust these figures: other programs used 5 %/);
   assert.doesNotMatch(renderReport(report), /trust/);
 });
@@ -73,8 +71,8 @@ test("the page has no bounds or limits, and figures from the emulator do not nam
 
 test("a page without the part's markers is refused", () => {
   assert.throws(
-    () => fillPage("# Page\n", { ...report, updates }),
-    /lacks the lines "<!-- bench updates -->"/,
+    () => fillPage("# Page\n", { ...report, starts }),
+    /lacks the lines "<!-- bench starts -->"/,
   );
 });
 

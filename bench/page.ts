@@ -1,8 +1,9 @@
 /** Writes the users' tables into docs/reference/performance.md, each between the markers of its part. Pure. */
 import { InvalidParameterError } from "../src/base/errors.ts";
+import { summarizeCommands } from "./commands/table.ts";
 import { summarizeControl } from "./control/table.ts";
 import { summarizeDrains } from "./drains/table.ts";
-import { renderEncryption } from "./encryption/table.ts";
+import { summarizeEncryption } from "./encryption/table.ts";
 import { summarizeFailures } from "./failures/table.ts";
 import { renderFloating } from "./floating/table.ts";
 import { renderHttps } from "./https/table.ts";
@@ -16,16 +17,15 @@ import { summarizeScale } from "./scale/table.ts";
 import { summarizeSize } from "./size/table.ts";
 import { renderStarts } from "./starts/table.ts";
 import { summarizeSwarm } from "./swarm/table.ts";
-import { renderUpdates } from "./updates/table.ts";
 
 /** The parts that have a table on the page. The others are only printed. */
 export const PAGE_TABLES = {
+  commands: ({ commands }) => commands && summarizeCommands(commands),
   swarm: ({ swarm }) => swarm && summarizeSwarm(swarm),
-  encryption: ({ encryption }) => encryption && renderEncryption(encryption),
+  encryption: ({ encryption }) => encryption && summarizeEncryption(encryption),
   control: ({ control }) => control && summarizeControl(control),
   idle: ({ idle }) => idle && renderIdle(idle),
   starts: ({ starts }) => starts && renderStarts(starts),
-  updates: ({ updates }) => updates && renderUpdates(updates),
   drains: ({ drains }) => drains && summarizeDrains(drains),
   failures: ({ failures }) => failures && summarizeFailures(failures),
   overload: ({ overload }) => overload && summarizeOverload(overload),

@@ -16,7 +16,6 @@ import { benchScale } from "./scale/scale.ts";
 import { benchSize } from "./size/size.ts";
 import { benchStarts } from "./starts/starts.ts";
 import { benchSwarm } from "./swarm/swarm.ts";
-import { benchUpdates } from "./updates/updates.ts";
 import { benchWear } from "./wear/wear.ts";
 
 export const ALL_PARTS: Parts = {
@@ -25,7 +24,6 @@ export const ALL_PARTS: Parts = {
   control: benchControl,
   commands: benchCommands,
   starts: benchStarts,
-  updates: benchUpdates,
   images: benchImages,
   drains: benchDrains,
   https: benchHttps,

@@ -34,8 +34,6 @@ import type { StartsReport } from "./starts/starts.ts";
 import { renderStarts } from "./starts/table.ts";
 import type { SwarmReport } from "./swarm/swarm.ts";
 import { renderSwarm } from "./swarm/table.ts";
-import { renderUpdates } from "./updates/table.ts";
-import type { UpdatesReport } from "./updates/updates.ts";
 import { renderWear } from "./wear/table.ts";
 import type { WearReport } from "./wear/wear.ts";
 
@@ -49,7 +47,6 @@ export interface Report {
   readonly control?: ControlReport;
   readonly commands?: CommandsReport;
   readonly starts?: StartsReport;
-  readonly updates?: UpdatesReport;
   readonly images?: ImagesReport;
   readonly drains?: DrainsReport;
   readonly https?: HttpsReport;
@@ -72,7 +69,6 @@ function renderParts(report: Report): readonly string[] {
     control: report.control && renderControl(report.control),
     commands: report.commands && renderCommands(report.commands),
     starts: report.starts && renderStarts(report.starts),
-    updates: report.updates && renderUpdates(report.updates),
     images: report.images && renderImages(report.images),
     drains: report.drains && renderDrains(report.drains),
     https: report.https && renderHttps(report.https),

@@ -90,7 +90,7 @@ export async function measureControl(
 }
 
 /** Forms a cluster of all hosts. Returns the time that the workers took to join. */
-export async function joinAll(cluster: Cluster): Promise<number> {
+async function joinAll(cluster: Cluster): Promise<number> {
   const { manager, hosts } = cluster;
   await cluster.docker(manager, ["swarm", "init", "--advertise-addr", manager.ip]);
   const token = (await cluster.docker(manager, ["swarm", "join-token", "-q", "worker"])).trim();

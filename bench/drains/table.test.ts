@@ -47,10 +47,11 @@ test("the manual has the distant clients without a balancer, and no limits", () 
   const rows = [
     result({ balancer: "HAProxy" }, update(4, 5, 4_000)),
     result({ promised: ["far"] }, update(0, 3, 4_000)),
+    result({ server: "nginx" }, update(0, 1, 4_000)),
   ];
   assert.deepEqual(summarizeDrains({ rows }).split("\n").slice(2), [
-    "          server        Weft's default  signal at once",
-    "HTTP/1.1  Caddy, exits        3 of 200        9 of 200",
+    "          server  Weft's default  signal at once",
+    "HTTP/1.1  exits         4 of 400       18 of 400",
   ]);
 });
 

@@ -10,19 +10,28 @@ const SETTINGS = { drained: "Weft's default", atOnce: "signal at once" } as cons
 /** The manual leaves out the rows with a balancer or large answers. */
 const USERS_TRAFFIC = ["HTTP/1.1", "HTTPS", "HTTP/2", "gRPC", "WebSockets"];
 
-/** The table for the manual. It shows the distant clients, which tend to lose more. */
+/** The table for the manual. It shows the distant clients, which tend to lose more, and adds up the servers. */
 export function summarizeDrains({ rows }: DrainsReport): string {
   const columns = [
     ...["", "server"].map((title) => ({ title, align: "left" as const })),
     ...Object.values(SETTINGS).map((title) => ({ title })),
   ];
   const shown = rows.filter(({ row }) => USERS_TRAFFIC.includes(trafficOf(row)));
-  const cells = shown.map(({ row, drained, atOnce }, index) => [
-    ...labelsOf(row, shown[index - 1]?.row),
-    ...[drained, atOnce].map(({ far }) => `${lostOf(far)} of ${far.sent}`),
-  ]);
+  const cells = [...Map.groupBy(shown, ({ row }) => trafficOf(row))].flatMap(([traffic, results]) =>
+    [...Map.groupBy(results, ({ row }) => row.stop)].map(([stop, servers], index) => [
+      index === 0 ? traffic : "",
+      stop,
+      sumOf(servers.map(({ drained }) => drained)),
+      sumOf(servers.map(({ atOnce }) => atOnce)),
+    ]),
+  );
   const title = `Drains: lost requests of clients ${PLACES.far}, in one update`;
   return [title, "", renderTable(columns, cells)].join("\n");
+}
+
+function sumOf(updates: readonly Update[]): string {
+  const lost = updates.reduce((sum, { far }) => sum + lostOf(far), 0);
+  return `${lost} of ${updates.reduce((sum, { far }) => sum + far.sent, 0)}`;
 }
 
 export function renderDrains({ rows }: DrainsReport): string {

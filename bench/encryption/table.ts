@@ -14,15 +14,18 @@ const FIGURES = ["Weft", "Swarm", "ratio", "WireGuard", "ratio", "Weft unencrypt
 /** Smaller functions of a cipher only prepare its data. */
 const NAMED_PERCENT_MIN = 2;
 
-export function renderEncryption({ kernel, systems }: EncryptionReport): string {
+export function renderEncryption(report: EncryptionReport): string {
+  const title = "The cipher's share of large answers, and its main functions";
+  return [summarizeEncryption(report), "", title, ...ciphersOf(report.systems)].join("\n");
+}
+
+/** The table for the manual. */
+export function summarizeEncryption({ kernel, systems }: EncryptionReport): string {
   const columns = [{ title: "", align: "left" as const }, ...FIGURES.map((title) => ({ title }))];
   const rows = ENTRANCES.flatMap((entrance) => KINDS.map((kind) => rowOf(systems, entrance, kind)));
   return [
     `Encryption: thousands of instructions for a request to another node, on Linux ${kernel}`,
     renderTable(columns, rows),
-    ["The cipher's share of large answers, and its main functions", ...ciphersOf(systems)].join(
-      "\n",
-    ),
   ].join("\n\n");
 }
 
