@@ -72,7 +72,7 @@ export async function benchCommands(
       const typed = kind === "Weft" ? weft : swarm;
       if (typed === undefined) return;
       progress.step(`${title}: ${size}`);
-      const sample = await watch.measure(typed);
+      const sample = await watch.attempt(typed);
       if (sample === undefined) hangs.push(`${title}, ${size}`);
       if (sample === undefined || !isSelected(title)) return;
       const result = results.getOrInsert(`${title} ${size}`, {

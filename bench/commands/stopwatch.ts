@@ -55,8 +55,15 @@ export class Stopwatch {
     writeFileSync(this.cluster.manager.path(FILE), file);
   }
 
-  /** Throws if the command fails, or prints a wrong result. Undefined if it may hang, and does. */
-  async measure({ command, prints, effect, mayHang }: Typed): Promise<Sample | undefined> {
+  /** Throws if the command fails, or prints a wrong result. */
+  async measure(typed: Typed): Promise<Sample> {
+    const sample = await this.attempt(typed);
+    if (sample === undefined) throw new LabError(`'${typed.command}' has hung`);
+    return sample;
+  }
+
+  /** The same, but undefined if the command may hang, and does. */
+  async attempt({ command, prints, effect, mayHang }: Typed): Promise<Sample | undefined> {
     const { manager, kind } = this.cluster;
     const env = {
       PATH: [join(REPOSITORY, "bin"), dirname(NEWEST_CLI), labEnvironment()["PATH"]].join(":"),
