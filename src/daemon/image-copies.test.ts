@@ -267,6 +267,17 @@ test("a layer of two new images travels once", async (t) => {
   assert.deepEqual(n2.received.toSorted(), ["packages", "web", "worker"]);
 });
 
+test("failed transfers do not make a node ask for the layers that it has", async (t) => {
+  const { n2, n3, start, layers } = await cluster(t, "n2");
+  layers.set(IMAGE.id, ["system", "app"]).set(OTHER.id, ["system"]);
+  n3.all.add(OTHER.id);
+  const { configOf } = n2;
+  n2.configOf = (imageID) =>
+    n2.exports > 3 ? configOf(imageID) : assert.fail("the Engine is busy");
+  assert.equal(await start("n3"), IMAGE.id);
+  assert.deepEqual(n3.received, ["app"]);
+});
+
 test("a node gets all layers if its Engine cannot use those that it has", async (t) => {
   const { n2, start, layers } = await cluster(t, "n1");
   layers.set(IMAGE.id, ["system", "app"]).set(OTHER.id, ["system"]);

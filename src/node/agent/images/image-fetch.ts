@@ -18,8 +18,8 @@ import type { ImageStore } from "../../engine/image-store.ts";
 
 /** After so many failed transfers the image counts as unavailable. The pauses between them add up to 13 s. */
 const ATTEMPTS_MAX = 7;
-/** Later attempts ask for all layers, in case the Engine cannot use those that it has. */
-const SPARING_ATTEMPTS = 2;
+/** After the Engine has refused so many archives, the node asks for all layers. One refusal may be due to a prune. */
+const REFUSALS_MAX = 2;
 /** The pause after the first failure. It doubles. */
 const RETRY_MS = 200;
 const BUSY_RETRY_MS = 1_000;
@@ -48,6 +48,14 @@ export interface ImageFetchInit {
   readonly onProgress: (copy: ImageCopy) => void;
 }
 
+/** A whole archive has arrived, and the Engine has not loaded it. */
+class RefusedArchiveError extends SystemError {}
+
+interface Attempt extends ImageFetchInit {
+  readonly attempt: number;
+  readonly asksForAll: boolean;
+}
+
 /** Rejects with UnavailableError without a session, and with NotFoundError if no node has the image. */
 export async function fetchImage(
   components: ImageFetchComponents,
@@ -55,16 +63,22 @@ export async function fetchImage(
   { signal, onProgress }: ImageFetchInit,
 ): Promise<void> {
   const { clock, log, turns } = components;
-  for (let attempt = 0; ; ) {
+  for (let [attempt, refusals] = [0, 0]; ; ) {
     const leader = components.leader();
     if (leader === undefined) throw new UnavailableError("the image waits for a leading manager");
-    const init = { attempt, onProgress, signal: AbortSignal.any([signal, leader.signal]) };
+    const init = {
+      attempt,
+      asksForAll: refusals >= REFUSALS_MAX,
+      onProgress,
+      signal: AbortSignal.any([signal, leader.signal]),
+    };
     let pauseMs = BUSY_RETRY_MS;
     try {
       if ((await turns.run(() => transfer(components, leader, image, init))) === "loaded") return;
     } catch (cause) {
       signal.throwIfAborted();
       if (cause instanceof NotFoundError) throw cause;
+      if (cause instanceof RefusedArchiveError) refusals += 1;
       pauseMs = RETRY_MS * 2 ** attempt++;
       if (attempt === ATTEMPTS_MAX) {
         throw new SystemError(`its copy from another node failed: ${messageOf(cause)}`, { cause });
@@ -79,10 +93,10 @@ async function transfer(
   { store, clock }: ImageFetchComponents,
   leader: LeaderLink,
   image: PinnedImage,
-  { attempt, signal, onProgress }: ImageFetchInit & { readonly attempt: number },
+  { attempt, asksForAll, signal, onProgress }: Attempt,
 ): Promise<"loaded" | "busy"> {
   signal.throwIfAborted();
-  const layerKeys = attempt < SPARING_ATTEMPTS ? await store.layerKeys() : [];
+  const layerKeys = asksForAll ? [] : await store.layerKeys();
   const socket = await leader.connect();
   try {
     const request = requestOn(socket, "GET", `/${image.id}?attempt=${attempt}`, signal);
@@ -93,7 +107,12 @@ async function transfer(
       const reason = Buffer.concat(await answer.toArray()).toString();
       throw answer.statusCode === 404 ? new NotFoundError(reason) : new SystemError(reason);
     }
-    await store.load(image, withProgress(answer, clock, onProgress), signal);
+    await store
+      .load(image, withProgress(answer, clock, onProgress), signal)
+      .catch((cause: unknown) => {
+        const isRefused = answer.complete && sizeIn(answer.headers) > 0;
+        throw isRefused ? new RefusedArchiveError(messageOf(cause), { cause }) : cause;
+      });
     return "loaded";
   } finally {
     socket.destroy();
