@@ -9,6 +9,7 @@ import { PassThrough, Readable } from "node:stream";
 import { type TestContext, test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import { create } from "@bufbuild/protobuf";
+import { delay } from "../base/clock.ts";
 import { silentLogger as log } from "../base/logger.ts";
 import { FakeClock } from "../base/testing/fake-clock.ts";
 import { diagnoser } from "../manager/causes/diagnosis.ts";
@@ -173,6 +174,7 @@ async function cluster(t: TestContext, ...holders: readonly string[]) {
     passUntil,
     settle,
     leaderClock,
+    nodeClock,
     nodes,
     directories,
     filesOf,
@@ -324,7 +326,9 @@ test("after a broken transfer and a wrong image, the next holder sends it", asyn
 
 test("a transfer ends with its holder's session", async (t) => {
   const { n2, n3, start, until, copies, broker, sessions } = await cluster(t, "n2", "n3");
-  n3.configOf = () => new PassThrough();
+  const stalled = new PassThrough();
+  n3.configOf = () => stalled;
+  t.after(() => stalled.destroy());
   const started = start("n4");
   await until(() => copies.length > 0);
   sessions.delete("n3");
@@ -357,10 +361,17 @@ test("a receiver that does not read stops the holder", async (t) => {
   assert.ok(sentMiB < 100, `the holder has sent ${sentMiB} MiB`);
 });
 
-test("a task names the reason why the leader cannot export its image", async (t) => {
-  const { n1, start } = await cluster(t, "n1");
-  n1.export = () => Promise.reject(new Error("the disk is full"));
-  await assert.rejects(start("n2"), /the disk is full/);
+test("a task names the reason why its image cannot be exported, also a late one", async (t) => {
+  for (const holder of ["n1", "n2"] as const) {
+    for (const afterMs of [0, 60_000]) {
+      const { start, nodeClock, ...stores } = await cluster(t, holder);
+      stores[holder].export = async () => {
+        if (afterMs > 0) await delay(nodeClock, "export", afterMs);
+        throw new Error("the disk is full");
+      };
+      await assert.rejects(start("n3"), /the disk is full/);
+    }
+  }
 });
 
 test("a node without such a task gets nothing", async (t) => {

@@ -13,6 +13,7 @@ import { newID } from "../../../base/ids.ts";
 import type { Logger } from "../../../base/logger.ts";
 import { statusOf } from "../../../base/net/http-status.ts";
 import { createServer } from "../../../base/net/node-http.ts";
+import { bodyOf, withErrorTrailer } from "../../../shared/protocol/error-trailer.ts";
 import {
   BUSY_STATUS,
   type ImageArchive,
@@ -121,7 +122,7 @@ export class ImageBroker {
       this.#transfers.set(transferID, transfer);
       const { chunks, sizeBytes } = await this.#open(transferID, transfer);
       response.writeHead(200, { [SIZE_HEADER]: sizeBytes }).flushHeaders();
-      await pipeline(chunks, response);
+      await pipeline(withErrorTrailer(chunks, response), response);
     } catch (error) {
       this.#components.log.debug("an image was not passed on", { nodeID: receiverID, error });
       if (response.headersSent) response.destroy();
@@ -193,7 +194,7 @@ export class ImageBroker {
     }
     transfer.signal.addEventListener("abort", () => request.complete || request.socket.destroy());
     request.once("end", () => response.end());
-    transfer.asked.resolve({ chunks: request, sizeBytes: sizeIn(request.headers) });
+    transfer.asked.resolve({ chunks: bodyOf(request), sizeBytes: sizeIn(request.headers) });
     transfer.asked = undefined;
   }
 }

@@ -77,7 +77,7 @@ export class ArchiveWrites {
   }
 }
 
-function existing<T>(found: T | undefined): T {
+export function existing<T>(found: T | undefined): T {
   if (found === undefined) throw new NotFoundError("the image was removed");
   return found;
 }

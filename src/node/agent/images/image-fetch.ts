@@ -8,6 +8,7 @@ import type { Logger } from "../../../base/logger.ts";
 import { request as httpRequest } from "../../../base/net/node-http.ts";
 import type { Serial } from "../../../base/serial.ts";
 import type { ImageCopy, PinnedImage } from "../../../shared/cluster/objects.ts";
+import { bodyOf } from "../../../shared/protocol/error-trailer.ts";
 import {
   BUSY_STATUS,
   LAYERS_HEADER,
@@ -107,12 +108,14 @@ async function transfer(
       const reason = Buffer.concat(await answer.toArray()).toString();
       throw answer.statusCode === 404 ? new NotFoundError(reason) : new SystemError(reason);
     }
-    await store
-      .load(image, withProgress(answer, clock, onProgress), signal)
-      .catch((cause: unknown) => {
-        const isRefused = answer.complete && sizeIn(answer.headers) > 0;
-        throw isRefused ? new RefusedArchiveError(messageOf(cause), { cause }) : cause;
-      });
+    let hasArrived = false;
+    async function* archive(): AsyncIterable<Uint8Array> {
+      yield* withProgress(answer, clock, onProgress);
+      hasArrived = true;
+    }
+    await store.load(image, archive(), signal).catch((cause: unknown) => {
+      throw hasArrived ? new RefusedArchiveError(messageOf(cause), { cause }) : cause;
+    });
     return "loaded";
   } finally {
     socket.destroy();
@@ -139,16 +142,12 @@ async function* withProgress(
   const sizeBytes = sizeIn(answer.headers);
   let [receivedBytes, reportedAt] = [0, clock.monotonic()];
   onProgress({ receivedBytes, sizeBytes });
-  try {
-    for await (const chunk of answer as AsyncIterable<Uint8Array>) {
-      yield chunk;
-      receivedBytes += chunk.length;
-      if (clock.monotonic() - reportedAt < PROGRESS_MS) continue;
-      reportedAt = clock.monotonic();
-      onProgress({ receivedBytes, sizeBytes });
-    }
-  } catch (cause) {
-    throw new SystemError("the connection broke", { cause });
+  for await (const chunk of bodyOf(answer)) {
+    yield chunk;
+    receivedBytes += chunk.length;
+    if (clock.monotonic() - reportedAt < PROGRESS_MS) continue;
+    reportedAt = clock.monotonic();
+    onProgress({ receivedBytes, sizeBytes });
   }
   onProgress({ receivedBytes, sizeBytes: receivedBytes });
 }

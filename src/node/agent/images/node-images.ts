@@ -4,6 +4,7 @@ import { pipeline } from "node:stream/promises";
 import { isTemporary } from "../../../base/errors.ts";
 import { Serial } from "../../../base/serial.ts";
 import type { ImageCopy, PinnedImage } from "../../../shared/cluster/objects.ts";
+import { withErrorTrailer } from "../../../shared/protocol/error-trailer.ts";
 import type { ImageUses } from "../../../shared/protocol/image-keys.ts";
 import {
   type ImageArchive,
@@ -14,6 +15,7 @@ import {
   type KeptImage,
   SIZE_HEADER,
 } from "../../../shared/protocol/image-transfer.ts";
+import { existing } from "./archive-writes.ts";
 import { fetchImage, type ImageFetchInit, type LeaderLink, requestOn } from "./image-fetch.ts";
 import { KeptImages, type KeptImagesComponents } from "./kept-images.ts";
 import { ReleaseImages } from "./release-images.ts";
@@ -111,12 +113,14 @@ export class NodeImages implements ImageHandler, ImageSource {
     const socket = await connect();
     try {
       const request = requestOn(socket, "PUT", `/${transferID}`, signal);
-      // Without an archive the body is empty, and the receiver turns to another node.
-      const [read] = await Promise.allSettled([this.read(asked)]);
-      const archive = read.status === "fulfilled" ? read.value : undefined;
+      const read = this.read(asked);
+      async function* chunks(): AsyncIterable<Uint8Array> {
+        yield* existing(await read).chunks;
+      }
+      const archive = await read.catch(() => undefined);
       request.setHeader(SIZE_HEADER, archive?.sizeBytes ?? 0).flushHeaders();
-      await Promise.all([once(request, "response"), pipeline(archive?.chunks ?? [], request)]);
-      if (read.status === "rejected") throw read.reason;
+      const sent = pipeline(withErrorTrailer(chunks(), request), request);
+      await Promise.all([once(request, "response"), sent]);
     } finally {
       socket.destroy();
     }
