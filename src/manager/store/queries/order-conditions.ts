@@ -1,6 +1,6 @@
 /** Whether an order can succeed, as far as the cluster knows. Pure. */
 import { onceForEach } from "../../../base/data/memo.ts";
-import { decodeText } from "../../../base/text/encoding.ts";
+import { decodeAscii } from "../../../base/text/encoding.ts";
 import { readEnvFile } from "../../../base/text/env-file.ts";
 import { closesPort } from "../../../shared/cluster/objects/proxy-problem.ts";
 import type { Node, Service } from "../../../shared/cluster/objects.ts";
@@ -62,10 +62,10 @@ function dnsConditions(snapshot: Snapshot, zone: DNSZone): OrderConditions {
   if (secret === undefined) return wrong("does not exist");
   const { data, driver, templating } = secret.spec;
   if ((driver ?? templating) !== undefined) return wrong("has a driver or a template");
-  const text = decodeText(Buffer.from(data, "base64"));
-  if (typeof text !== "string") return wrong(text.problem);
-  const variables = readEnvFile(text);
+  const variables = readEnvFile(decodeAscii(Buffer.from(data, "base64")));
   if (typeof variables === "number") return wrong(`needs the form NAME=value in line ${variables}`);
+  const [damaged] = [...variables].find(([, value]) => value.includes("\uFFFD")) ?? [];
+  if (damaged !== undefined) return wrong(`has a character that is not UTF-8 in ${damaged}`);
   return { suspects, dns: { ...zone, variables } };
 }
 

@@ -1,7 +1,7 @@
 /** The users of the routes with `weft.http.auth`. Pure. */
 
 import { onceForEach } from "../../../base/data/memo.ts";
-import { decodeText } from "../../../base/text/encoding.ts";
+import { decodeAscii } from "../../../base/text/encoding.ts";
 import { command } from "../../../base/text/shell-command.ts";
 import type { PayloadSpec, Secret, Service, ServiceSpec } from "../../../shared/cluster/objects.ts";
 import {
@@ -45,8 +45,7 @@ export function authSecretsOf(snapshot: Snapshot, spec: ServiceSpec): readonly A
 export const usersInSecret = onceForEach((spec: PayloadSpec): readonly User[] | string => {
   if (spec.driver !== undefined || spec.templating !== undefined)
     return "has a driver or a template";
-  const text = decodeText(Buffer.from(spec.data, "base64"));
-  return typeof text === "string" ? readHtpasswd(text) : text.problem;
+  return readHtpasswd(decodeAscii(Buffer.from(spec.data, "base64")));
 });
 
 export function htpasswdFix(secret: string): string {

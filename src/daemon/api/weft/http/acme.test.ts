@@ -122,7 +122,7 @@ test("only an issuer's certificates can be renewed", async () => {
 
 test("a zone needs a provider and a readable secret, which then cannot be removed", async () => {
   await api.post("/weft/secrets/set", { Name: "dns", Data: btoa("A=1\nhunter2") });
-  await api.post("/weft/secrets/set", { Name: "latin", Data: btoa("A=1\nB=gr\xFCn") });
+  await api.post("/weft/secrets/set", { Name: "latin", Data: btoa("# f\xFCr A\nA=1\nB=gr\xFCn") });
   const good = { Zones: ["a.test"], Provider: "rfc2136", Secret: "dns" };
   for (const [wrong, message] of [
     [{ Zones: ["https://a.test"] }, /write a.test/],
@@ -130,7 +130,7 @@ test("a zone needs a provider and a readable secret, which then cannot be remove
     [{ Resolvers: ["udp://[::1]"] }, /expected a resolver/],
     [{ Secret: "other" }, /does not exist/],
     [{ Secret: "~acme~account" }, /expected --secret/],
-    [{ Secret: "latin" }, /^the secret latin has a character that is not UTF-8 in line 2$/],
+    [{ Secret: "latin" }, /^the secret latin has a character that is not UTF-8 in B$/],
     [{ Remove: true }, /is no zone/],
     [{ Resolvers: ["::1, [::1]:53"] }, /^the secret dns needs the form NAME=value in line 2$/],
   ] as const)
