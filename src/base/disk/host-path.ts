@@ -1,4 +1,4 @@
-/** The form in which paths of a host are compared. */
+/** Compares the paths of mounts without a look at the disk. */
 import { posix } from "node:path";
 
 /**
@@ -7,4 +7,8 @@ import { posix } from "node:path";
  */
 export function canonicalHostPath(path: string): string {
   return posix.resolve("/", path).replace(/^\/var\/run(?=\/|$)/, "/run");
+}
+
+export function isAtOrBelow(path: string, directory: string): boolean {
+  return posix.relative(directory, path).split("/")[0] !== "..";
 }

@@ -2,8 +2,8 @@
  * The copies with a task's files that the task would not get, because its service has changed. The mount has another
  * source, or a constraint has sent a global service to another node. Pure.
  */
-import { posix } from "node:path";
 import { onceForEach } from "../../base/data/memo.ts";
+import { isAtOrBelow } from "../../base/disk/host-path.ts";
 import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
 import type { CopyWriter, Node, StoredRecord, Task } from "../../shared/cluster/objects.ts";
 import { stopMsMaxOf } from "../../shared/cluster/tasks/stop-times.ts";
@@ -129,10 +129,6 @@ function isLeft(snapshot: Snapshot, task: Task, { node, record, writer }: Start)
   if (node.id === task.nodeID) return !isMounted;
   const { placement } = snapshot.get("service", task.serviceID)?.spec.taskTemplate ?? task.spec;
   return !meetsExpressions(placement?.constraints, node) && !laterNodeOf(snapshot, node);
-}
-
-function isAtOrBelow(path: string, directory: string): boolean {
-  return posix.relative(directory, path).split("/")[0] !== "..";
 }
 
 /** By replica, the oldest first. */

@@ -82,6 +82,11 @@ test("a managed plugin with a protocol of its own is located, with the host's na
     "/data/docker/plugins/0a1b/propagated-mount/v1",
   );
   assert.equal(
+    disks.hostPath("/data/published/..v1"),
+    "/data/docker/plugins/0a1b/propagated-mount/..v1",
+  );
+  assert.equal(disks.hostPath("/data"), "/data/docker/plugins/0a1b/rootfs/data");
+  assert.equal(
     disks.hostPath("/data/staged/v1"),
     "/data/docker/plugins/0a1b/rootfs/data/staged/v1",
   );

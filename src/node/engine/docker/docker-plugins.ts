@@ -6,6 +6,7 @@
 import type { IncomingMessage, RequestOptions } from "node:http";
 import { join, relative } from "node:path";
 import { type Clock, delay } from "../../../base/clock.ts";
+import { isAtOrBelow } from "../../../base/disk/host-path.ts";
 import { readUserFile } from "../../../base/disk/user-files.ts";
 import { ConflictError, messageOf, NotFoundError, SystemError } from "../../../base/errors.ts";
 import { request as httpRequest } from "../../../base/net/node-http.ts";
@@ -128,10 +129,9 @@ interface Managed {
 
 /** A managed plugin has a root file system of its own, and beside it the directory for its mounts (moby: plugin/v2). */
 function hostPathOf(path: string, directory: string, propagatedMount: string): string {
-  const inMount = propagatedMount === "" ? ".." : relative(propagatedMount, path);
-  return inMount.startsWith("..")
-    ? join(directory, "rootfs", path)
-    : join(directory, "propagated-mount", inMount);
+  return propagatedMount !== "" && isAtOrBelow(path, propagatedMount)
+    ? join(directory, "propagated-mount", relative(propagatedMount, path))
+    : join(directory, "rootfs", path);
 }
 
 interface Answer {
