@@ -2,16 +2,10 @@
 import { defined } from "../../base/data/defined.ts";
 import { newID, type ServiceID } from "../../base/ids.ts";
 import { LABELS, PREFIX } from "../../shared/cluster/labels/label-table.ts";
-import {
-  isJob,
-  isTaskStateAtLeast,
-  type Service,
-  type ServiceSpec,
-} from "../../shared/cluster/objects.ts";
+import { isJob, type Service, type ServiceSpec } from "../../shared/cluster/objects.ts";
 import { restoredSpec } from "../../shared/cluster/services/scale-labels.ts";
 import { isScheduled } from "../../shared/cluster/services/schedule.ts";
 import { isHealthy } from "../../shared/cluster/tasks/task-lifecycle.ts";
-import { withUnnamedVolumes } from "../../shared/cluster/volumes/project-mounts.ts";
 import { rollbackOf } from "../causes/services/update-causes.ts";
 import { subjectOf } from "../causes/subject.ts";
 import { isOfLatestSpec } from "../orchestrator/start-order/dependencies.ts";
@@ -22,6 +16,7 @@ import { withDefaults } from "./defaults.ts";
 import { loginFor } from "./logins.ts";
 import { isSameVersion, servicesOfStack } from "./running-release.ts";
 import { mayHaveConverted, mayHaveRun, renaming, runsAtWrite, runsOnce } from "./staying.ts";
+import { withTakenFiles } from "./taken-files.ts";
 
 interface Undo {
   readonly tx: Transaction;
@@ -119,22 +114,12 @@ function restore(undo: Undo, service: Service, before: ServiceSpec): void {
   const recorded = updateStatus?.failure ?? { specVersion: service.specVersion.index, error };
   const restored = {
     ...kept,
-    spec: restoredSpec(service.spec, withTakenFiles(undo, service, before)),
+    spec: restoredSpec(service.spec, withTakenFiles(snapshot, release.stack, service, before)),
     specVersion: { index: tx.nextRevision },
     ...defined({ registryAuth: loginFor(snapshot, before) }),
     ...(!isJob(before) && { updateStatus: { ...statusOf(undo), failure: recorded } }),
   };
   tx.put("service", withDefaults(restored, [service.spec], release.choices[before.name] ?? []));
-}
-
-/** A stack's first release has moved the files of anonymous volumes into named ones. The earlier version needs those. */
-function withTakenFiles({ snapshot, release }: Undo, { id }: Service, before: ServiceSpec) {
-  if (release.number > 1) return before;
-  const used = snapshot
-    .tasksOfService(id)
-    .filter(({ status }) => isTaskStateAtLeast(status.state, "ready"))
-    .flatMap(({ spec }) => spec.containerSpec.mounts ?? []);
-  return withUnnamedVolumes(before, used);
 }
 
 function recreate(undo: Undo, spec: ServiceSpec): void {

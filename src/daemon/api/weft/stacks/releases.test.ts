@@ -86,18 +86,24 @@ describe("a failed release", () => {
     });
   }
 
-  it("leaves a service of other commands the volume that has taken its anonymous files", async () => {
-    await using stack = await ReleasedStack.start();
-    await stack.deploy([web("v1"), worker("v1")]);
-    await stack.cluster.store.update((tx) => {
-      for (const release of releasesOf(tx, "shop")) deleteRelease(tx, release);
+  for (const [way, last] of [
+    ["an undo", "crash"],
+    ["a rollback", "v2"],
+  ] as const) {
+    it(`leaves a service of other commands the volume that has taken its anonymous files, in ${way}`, async () => {
+      await using stack = await ReleasedStack.start();
+      await stack.deploy([web("v1"), worker("v1")]);
+      await stack.cluster.store.update((tx) => {
+        for (const release of releasesOf(tx, "shop")) deleteRelease(tx, release);
+      });
+      const VolumeOptions = { Labels: { [UNNAMED_LABEL]: "/data" } };
+      const Mounts = [{ Type: "volume", Source: "named", Target: "/data", VolumeOptions }];
+      await stack.deploy([web("v2", { container: { Mounts } }), worker(last)]);
+      if (way === "a rollback") await stack.rollBack();
+      const { image, mounts } = stack.service("web").spec.taskTemplate.containerSpec;
+      assert.deepEqual([image, mounts?.map(({ source }) => source)], ["v1", ["named"]]);
     });
-    const VolumeOptions = { Labels: { [UNNAMED_LABEL]: "/data" } };
-    const Mounts = [{ Type: "volume", Source: "named", Target: "/data", VolumeOptions }];
-    await stack.deploy([web("v2", { container: { Mounts } }), worker("crash")]);
-    const { image, mounts } = stack.service("web").spec.taskTemplate.containerSpec;
-    assert.deepEqual([image, mounts?.map(({ source }) => source)], ["v1", ["named"]]);
-  });
+  }
 
   it("is undone in a stack of other commands, whose unchanged services never restart", async () => {
     await using stack = await ReleasedStack.start();

@@ -11,6 +11,7 @@ import {
   runsAtWrite,
   runsOnce,
 } from "../../../../manager/releases/staying.ts";
+import { withTakenFiles } from "../../../../manager/releases/taken-files.ts";
 import { makeCurrent, referencedIDs } from "../../../../manager/store/queries/payload-versions.ts";
 import {
   isProjectPart,
@@ -94,7 +95,12 @@ export function planRollback(tx: Transaction, rollback: Rollback): Plan {
   const specs = target.specs.flatMap((old) => {
     const service = stored.get(old.name);
     if (!service && added.some((each) => renaming(earlier, each, old) === "other image")) return [];
-    const spec = specAfter(tx, (service && lastRunOf(earlier, stack, service)) ?? old, service);
+    const version = (service && lastRunOf(earlier, stack, service)) ?? old;
+    const spec = specAfter(
+      tx,
+      service ? withTakenFiles(earlier, stack, service, version) : old,
+      service,
+    );
     const Action = service ? stayOf(earlier, service, spec) : runsAtWrite(spec) && "job";
     if (Action) services.push({ Name: spec.name, Action });
     return Action ? [] : spec;
