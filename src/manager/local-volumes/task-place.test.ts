@@ -1,9 +1,23 @@
 /** The places of tasks with several volumes, bound devices and other writers. rules.test.ts has the plain cases. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Mount, Node, Service } from "../../shared/cluster/objects.ts";
-import { makeService } from "../../shared/cluster/testing/factories.ts";
+import type {
+  Cluster,
+  Mount,
+  Node,
+  Service,
+  Task,
+  VolumeMove,
+  VolumePlace,
+} from "../../shared/cluster/objects.ts";
+import {
+  makeCluster,
+  makeService,
+  makeTask,
+  type TaskInit,
+} from "../../shared/cluster/testing/factories.ts";
 import { COMPOSE_SERVICE_LABEL } from "../../shared/cluster/volumes/project-mounts.ts";
+import type { Snapshot } from "../store/store.ts";
 import { linkedVolumesOf } from "./linked-volumes.ts";
 import { placeOf } from "./task-place.ts";
 import {
@@ -43,6 +57,18 @@ const READER = mounting([{ ...DATA, readOnly: true }], "reader");
 const LIMITED = mounting([DATA], "db", { "weft.failover.after": "1m" });
 const deleted = (volume: string) =>
   recordOf(volume, [replicaWriter(1)], { isMissing: true, isDeleted: true, loss: "open" });
+
+function placeIn(snapshot: Snapshot, service: Service, init: TaskInit = {}): string {
+  const place = placeOf(snapshot, taskOf(service, { state: "pending", ...init }));
+  if (place.kind === "free") return "free";
+  if (place.kind === "wait")
+    return `${place.reason} ${"copy" in place ? place.copy.volume : place.move.id}`;
+  const time = Number.isFinite(place.waitMs) ? `${place.waitMs / 1_000} s` : "ever";
+  return `${place.nodes.map(({ id }) => id).join()} for ${time}`;
+}
+
+const LEAVING = mounting([DATA], "db", { "weft.volumes": "leave" });
+const REBOOTING = { state: "down", description: { isShuttingDown: true } } as const;
 
 const ROWS: readonly (readonly [string, Service, readonly Node[], string])[] = [
   ["its removed volume has bound a device", mounting([onDevice(DATA)]), [N1, N2], "n1 for ever"],
@@ -110,19 +136,102 @@ const ROWS: readonly (readonly [string, Service, readonly Node[], string])[] = [
     [home("n1", { state: "down", availability: "drain" }), N2],
     "n1 for ever",
   ],
+  [
+    "it may leave, and its node is down",
+    LEAVING,
+    [home("n1", { state: "down" }), N2],
+    "n1 for 30 s",
+  ],
+  ["it may leave, and its node reboots", LEAVING, [home("n1", REBOOTING), N2], "n1 for 600 s"],
+  ["it limits its wait, and its node reboots", LIMITED, [home("n1", REBOOTING), N2], "n1 for 60 s"],
+  [
+    "it may leave, and its node is drained",
+    LEAVING,
+    [home("n1", { availability: "drain" }), N2],
+    "n1 for 0 s",
+  ],
+  [
+    "a node has only an empty volume",
+    databaseOn(DATA),
+    [nodeWith("n1", [], { empty: ["data"] }), N2],
+    "n1 for 0 s",
+  ],
+  [
+    "it limits its wait, and only one of two nodes with equal copies is down",
+    LIMITED,
+    [
+      nodeWith("n1", [], { filled: ["data"], state: "down" }),
+      nodeWith("n2", [], { filled: ["data"] }),
+    ],
+    "n1,n2 for ever",
+  ],
 ];
 
 for (const [what, service, nodes, expected] of ROWS) {
   test(`a task's place is "${expected}" if ${what}`, () => {
     const services = service.id === "db" ? [service] : [databaseOn(DATA, { replicas: 2 }), service];
-    const place = placeOf(storeWith(nodes, services), taskOf(service, { state: "pending" }));
-    if (place.kind === "run") {
-      const time = Number.isFinite(place.waitMs) ? `${place.waitMs / 1_000} s` : "ever";
-      assert.equal(`${place.nodes.map(({ id }) => id).join()} for ${time}`, expected);
-    } else
-      assert.equal("copy" in place ? `${place.reason} ${place.copy.volume}` : place.kind, expected);
+    assert.equal(placeIn(storeWith(nodes, services), service), expected);
   });
 }
+
+/** Its stop may take 180 s: a minute each for its connections, for its process and for its node. */
+const SLOW: TaskInit = {
+  nodeID: "n1",
+  spec: { containerSpec: { image: "web", stopGracePeriod: 60_000_000_000 } },
+};
+const STOPPING = makeTask({ ...SLOW, id: "slow", desiredState: "shutdown" });
+
+test("a task that may leave waits for the slowest stop on its node, which may free its port", () => {
+  const beside = (others: readonly Task[], node = {}) =>
+    placeIn(storeWith([home("n1", node), N2], [LEAVING], others), LEAVING);
+  const quick = (id: string) => makeTask({ id, nodeID: "n1", desiredState: "shutdown" });
+  assert.equal(beside([quick("a"), STOPPING, quick("z")]), "n1 for 180 s");
+  assert.equal(beside([makeTask(SLOW)]), "n1 for 30 s");
+  assert.equal(beside([STOPPING], { state: "down" }), "n1 for 30 s");
+  assert.equal(beside([STOPPING], { availability: "pause" }), "n1 for 30 s");
+});
+
+test("a replacement after a failover does not wait for the node a second time", () => {
+  const replacement = (node: Node, others: readonly Task[] = []) =>
+    placeIn(storeWith([node, N2], [LEAVING], others), LEAVING, {
+      orchestration: { origin: "move" },
+    });
+  assert.equal(replacement(home("n1", { state: "down" })), "n1 for 0 s");
+  assert.equal(replacement(home("n1"), [STOPPING]), "n1 for 180 s");
+});
+
+const at = (name: string) => ({ nodeID: name, name }) as VolumePlace;
+
+function placeWith(
+  fields: Partial<Cluster>,
+  service: Service,
+  nodes: readonly Node[],
+  init: TaskInit = {},
+): string {
+  const tx = storeWith(nodes, [service]);
+  tx.put("cluster", makeCluster({ ...tx.list("cluster")[0], ...fields }));
+  return placeIn(tx, service, init);
+}
+
+test("a task waits while a move has frozen its own copy, even if it may leave", () => {
+  const parts = { sender: "sender", receiver: "receiver", fetchers: [], secrets: [], network: "" };
+  const move = { id: "m1", volumes: ["data"], from: at("n1"), to: at("n3"), renewals: 0, parts };
+  const during = (phase: VolumeMove["phase"], service: Service, slot = 1) =>
+    placeWith({ volumeMoves: [{ ...move, phase }] }, service, [home("n1"), SECOND], { slot });
+  const service = databaseOn(DATA, { replicas: 2 });
+  assert.equal(during("copying", service), "n1 for ever");
+  assert.equal(during("stopping", service), "move m1");
+  assert.equal(during("stopped", LEAVING), "move m1");
+  assert.equal(during("stopped", service, 2), "n2 for ever");
+});
+
+test("a task does not start on its lost copy while a move fills it again", () => {
+  const unusableCopies = [
+    { volume: "data", place: at("n1"), state: "partial", moveID: "m1" },
+  ] as const;
+  assert.equal(placeWith({ unusableCopies }, databaseOn(DATA), [home("n1"), N2]), "missing data");
+  assert.equal(placeWith({ unusableCopies }, mounting([onDevice(DATA)]), [N1, N2]), "missing data");
+});
 
 test("a Compose service is linked to the volumes in a chain of its own stack's services", () => {
   const ofStack = (stack: string) => ({

@@ -9,7 +9,8 @@ import {
   storeWith,
   taskOf,
 } from "../../local-volumes/testing/stored-copies.ts";
-import { sharedDatabasesBefore, stoppingWritersBefore } from "./volume-guard.ts";
+import { Deadlines, Delays } from "../delays.ts";
+import { guardStep, sharedDatabasesBefore, stoppingWritersBefore } from "./volume-guard.ts";
 
 const DATA = mountOf("data");
 const NFS: Mount = {
@@ -91,3 +92,77 @@ test("a task waits for a stopping database on its shared storage, also on an abs
   assert.equal(after({ ...NFS, source: "other" }, DATABASE), false);
   assert.equal(after(DATA, DATABASE), false);
 });
+
+/** Whether a new task keeps the order to run that a plan has given it. */
+function starts(service: Service, init: TaskInit, old: TaskInit): boolean {
+  const task = taskOf(service, { state: "new", ...init });
+  const waiting = { ...task, desiredState: "ready" } as const;
+  const snapshot = storeWith(NODES, [service], [waiting, taskOf(service, old)]);
+  const context = {
+    snapshot,
+    service,
+    nodes: new Map(NODES.map((node) => [node.id, node])),
+    tasksOfNode: (id: string) => snapshot.tasksOfNode(id),
+    deadlines: new Deadlines({ nowMs: Date.parse(task.updatedAt), monotonicMs: 0 }, new Delays()),
+    nextRevision: snapshot.nextRevision,
+    awaitsDependencies: false,
+  };
+  return guardStep(context, snapshot, [task])[0]?.desiredState === "running";
+}
+
+const START_FIRST = {
+  updateConfig: {
+    parallelism: 1,
+    failureAction: "pause",
+    maxFailureRatio: 0,
+    order: "start-first",
+  },
+} as const;
+const OVERLAPPING = databaseOn(DATA, { spec: START_FIRST });
+const CACHE = { ...START_FIRST, labels: { "weft.failover.after": "0" } };
+const READ_ONLY = { ...DATA, readOnly: true };
+
+for (const [what, expected, service, init] of [
+  ["a writer with start-first", false, OVERLAPPING, {}],
+  ["a global database", false, databaseOn(NFS, { global: true, isDatabase: true }), {}],
+  ["a writer with stop-first", true, databaseOn(DATA), {}],
+  ["a global writer with stop-first", true, databaseOn(DATA, { global: true }), {}],
+  ["a replica of a known database", true, { ...OVERLAPPING, isDatabase: true }, {}],
+  ["a job", true, OVERLAPPING, { jobIteration: 1 }],
+  ["a reader", true, databaseOn(READ_ONLY, { spec: START_FIRST }), {}],
+  ["a cache", true, databaseOn(DATA, { spec: CACHE }), {}],
+] as const) {
+  test(`${what} ${expected ? "needs no" : "waits for the"} report about its image before it starts beside another task`, () => {
+    const preparing = { nodeID: "n1", state: "preparing", ...init } as const;
+    assert.equal(starts(service, preparing, { nodeID: "n2", slot: 2 }), expected);
+  });
+}
+
+test("a writer with start-first starts once it is prepared, or its old task has ended", () => {
+  assert.ok(starts(OVERLAPPING, { nodeID: "n1", state: "ready" }, { nodeID: "n1" }));
+  assert.ok(
+    starts(OVERLAPPING, { nodeID: "n1", state: "preparing" }, { nodeID: "n1", state: "failed" }),
+  );
+});
+
+const REPLACEMENT = { orchestration: { origin: "move" } } as const;
+const ORIGINAL = { nodeID: "n3", orchestration: { isGivenUp: true } } as const;
+
+test("a writer's replacement waits for a node, because the absent one may return with the original", () => {
+  const mounts = [{ ...mountOf("settings"), target: "/etc/db", readOnly: true }, DATA];
+  const service = databaseOn(DATA, { task: { containerSpec: { image: "db", mounts } } });
+  assert.ok(!starts(service, REPLACEMENT, ORIGINAL));
+  assert.ok(starts(service, { ...REPLACEMENT, nodeID: "n1", state: "assigned" }, ORIGINAL));
+});
+
+for (const [what, mount, init, old] of [
+  ["it only reads", READ_ONLY, REPLACEMENT, ORIGINAL],
+  ["it follows no failover", DATA, { orchestration: { origin: "restart" } }, ORIGINAL],
+  ["the original has ended", DATA, REPLACEMENT, { ...ORIGINAL, state: "failed" }],
+  ["the original's node is ready", DATA, REPLACEMENT, { nodeID: "n2" }],
+  ["the absent task is another replica", DATA, REPLACEMENT, { ...ORIGINAL, slot: 2 }],
+] as const) {
+  test(`a replacement gets its order to run before it has a node if ${what}`, () => {
+    assert.ok(starts(databaseOn(mount), init, old));
+  });
+}
