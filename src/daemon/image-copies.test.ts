@@ -10,6 +10,7 @@ import { type TestContext, test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import { create } from "@bufbuild/protobuf";
 import { delay } from "../base/clock.ts";
+import { NotFoundError } from "../base/errors.ts";
 import { silentLogger as log } from "../base/logger.ts";
 import { FakeClock } from "../base/testing/fake-clock.ts";
 import { diagnoser } from "../manager/causes/diagnosis.ts";
@@ -278,6 +279,13 @@ test("failed transfers do not make a node ask for the layers that it has", async
     n2.exports > 3 ? configOf(imageID) : assert.fail("the Engine is busy");
   assert.equal(await start("n3"), IMAGE.id);
   assert.deepEqual(n3.received, ["app"]);
+});
+
+test("a copy is repeated if the Engine's list fails during the removal of another image", async (t) => {
+  const { n2, start } = await cluster(t, "n1");
+  const fail = () => Promise.reject(new NotFoundError("content digest: not found"));
+  t.mock.method(n2, "layerKeys", fail, { times: 1 });
+  assert.equal(await start("n2"), IMAGE.id);
 });
 
 test("a node gets all layers if its Engine cannot use those that it has", async (t) => {

@@ -10,9 +10,10 @@ import type {
   ReleaseAnswer,
 } from "../../daemon/api/weft/stacks/stack-answers.ts";
 import { someOf } from "../../manager/causes/words.ts";
-import { buildImages, untag } from "../deploy/built-images.ts";
+import { buildImages } from "../deploy/built-images.ts";
 import { type PlannedSource, withPlannedData } from "../deploy/cluster-data.ts";
 import { conversionWarning, planLines, releaseLine } from "../deploy/deploy-text.ts";
+import { untag } from "../deploy/image-tags.ts";
 import { releaseFilesOf } from "../deploy/release-origin.ts";
 import { readSource, type Source } from "../deploy/stack-source.ts";
 import { askDaemon, daemonName, dockerEnvironment } from "./ask-daemon.ts";

@@ -30,13 +30,16 @@ const BUILD: Build = {
   images: builtImagesOf(PROJECT, "prod"),
 };
 
-/** Resolves with the output of the script, and the arguments of `docker` after it. */
-async function buildWith(script: string, flags = {}): Promise<string> {
+/** Resolves with the output of the script, and the arguments of `docker` after it. `images` are those that the Engine has. */
+async function buildWith(script: string, flags = {}, images = ""): Promise<string> {
   using directory = mkdtempDisposableSync(join(tmpdir(), "weft-build-"));
   const { path } = directory;
-  const programs = { "docker-compose": script, docker: 'echo "$@"' };
+  const docker = `[ "$2" != inspect ] || exec printf '${images}' >&3; echo "$@"`;
+  const programs = { "docker-compose": script, docker };
   for (const [name, text] of Object.entries(programs))
-    writeFileSync(join(path, name), `#!/bin/sh\nexec >>${path}/out\n${text}\n`, { mode: 0o755 });
+    writeFileSync(join(path, name), `#!/bin/sh\nexec 3>&1 >>${path}/out\n${text}\n`, {
+      mode: 0o755,
+    });
   const environment = { PATH: `${path}:/bin`, DOCKER_DEFAULT_PLATFORM: "linux/s390x" };
   const workplace = { environment, directory: path, signal: new AbortController().signal };
   await buildImages(BUILD, { pull: false, "no-cache": false, ...flags }, workplace);
@@ -69,6 +72,13 @@ test("the builder sets the names of all services with its image, and Compose's o
   );
   assert.deepEqual(job.depends_on, ["web"]);
   assert.equal(removed, "image rm --no-prune -- shop-job\n");
+});
+
+test("the user's image keeps Compose's own name, but another deploy's does not", async () => {
+  const user = "sha256:old mine:1 shop-job:latest\n";
+  assert.equal(await buildWith("true", {}, user), "image tag sha256:old shop-job\n");
+  const deploy = `sha256:new shop-job:latest ${BUILD.images[0]?.name}\n`;
+  assert.equal(await buildWith("true", {}, deploy), "image rm --no-prune -- shop-job\n");
 });
 
 test("a build gets --pull and --no-cache, and a platform that hides the one in .env", async () => {

@@ -4,7 +4,6 @@ import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { type Json, listOf, recordOf, stringOf } from "../../base/data/decode.ts";
 import { SystemError } from "../../base/errors.ts";
-import { runProgram } from "../../base/process/program.ts";
 import { buildName } from "../../shared/cluster/build-names.ts";
 import { isSameImage } from "../../shared/cluster/image-names.ts";
 import {
@@ -13,6 +12,7 @@ import {
   projectFlags,
 } from "../compose/compose-program.ts";
 import { formatStack } from "../compose/escapes.ts";
+import { borrowNames } from "./image-tags.ts";
 import type { Workplace } from "./stack-deploy.ts";
 
 /** The image of one service. */
@@ -41,8 +41,6 @@ export interface BuildFlags {
   readonly "no-cache": boolean;
 }
 
-/** `docker image rm` is ended after this time. */
-const UNTAG_MS_MAX = 60_000;
 /** These settings count before those of the user's shell and `.env`. */
 const ENVIRONMENT = {
   // Without a platform, the Engine builds for its own.
@@ -108,6 +106,12 @@ export async function buildImages(
     "build",
     ...(["pull", "no-cache"] as const).flatMap((flag) => (flags[flag] ? `--${flag}` : [])),
   ];
+  // Compose always sets its own names. All stacks of the project share them, and only a Dockerfile's FROM may need them.
+  const unnamed = buildersOf(project).filter((key) => imageIn(project, key) === undefined);
+  const restoreNames = await borrowNames(
+    unnamed.map((key) => nameIn(project, key)),
+    workplace,
+  );
   const child = spawn(program, args, {
     env: { ...workplace.environment, ...ENVIRONMENT },
     signal: workplace.signal,
@@ -115,12 +119,7 @@ export async function buildImages(
   });
   child.stdin.on("error", () => {}).end(formatStack(projectToBuild(build)));
   const [status] = (await once(child, "exit")) as [number | null];
-  // All stacks of the project share Compose's own names. Only a Dockerfile's FROM may need them.
-  const unnamed = buildersOf(project).filter((key) => imageIn(project, key) === undefined);
-  await untag(
-    unnamed.map((key) => nameIn(project, key)),
-    workplace,
-  );
+  await restoreNames();
   if (status !== 0) throw new SystemError("the build has failed");
 }
 
@@ -137,14 +136,4 @@ function projectToBuild({ project, images }: Build): Json {
   });
   const { name, secrets } = project;
   return { name, secrets, services: Object.fromEntries(services) };
-}
-
-/** Removes names from the manager's Engine. A name that stays does no harm, so a failure is ignored. */
-export async function untag(
-  names: readonly string[],
-  { environment, signal }: Workplace,
-): Promise<void> {
-  if (names.length === 0) return;
-  const init = { environment, signal, deadlineMs: UNTAG_MS_MAX };
-  await runProgram("docker", ["image", "rm", "--no-prune", "--", ...names], init).catch(() => {});
 }

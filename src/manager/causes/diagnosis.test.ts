@@ -183,6 +183,14 @@ describe("tasks that end", () => {
     assert.match(fix, /^Check the image's name/);
   });
 
+  it("name the builder's disk if that prevents the copy of their image", async () => {
+    const err =
+      "No such image: app (its copy from another node failed: the disk of /images has less than 512 MiB free)";
+    const status = { err, findings: { missing: "image" } } as const;
+    const { fix } = await examine(web({ replicas: 1 }), [{ state: "rejected", status }]);
+    assert.match(fix, /^Make room on the disk of \/images/);
+  });
+
   it("end a deploy's wait after three starts, if the image or its program is known to be missing", async () => {
     const refused = "No such image: ngnix (manifest unknown)";
     for (const [err, missing, inRow, state] of [

@@ -19,6 +19,11 @@ const MISSING_FIXES: Readonly<Record<MissingKind, string>> = {
 
 const FIXES: readonly (readonly [RegExp, Fix])[] = [
   [
+    /its copy from another node failed: .*the disk of (\S+) has less than/,
+    (_, directory) =>
+      `Make room on the disk of ${directory}, on the node that has built the image.`,
+  ],
+  [
     /no space left on device/i,
     () =>
       `Make room on the node's disk. There, ${command("docker", "system", "df")} shows what Docker uses.`,

@@ -49,6 +49,8 @@ export interface ImageFetchInit {
   readonly onProgress: (copy: ImageCopy) => void;
 }
 
+/** The leader knows that no node has the image. */
+class UnheldImageError extends NotFoundError {}
 /** A whole archive has arrived, and the Engine has not loaded it. */
 class RefusedArchiveError extends SystemError {}
 
@@ -78,7 +80,7 @@ export async function fetchImage(
       if ((await turns.run(() => transfer(components, leader, image, init))) === "loaded") return;
     } catch (cause) {
       signal.throwIfAborted();
-      if (cause instanceof NotFoundError) throw cause;
+      if (cause instanceof UnheldImageError) throw cause;
       if (cause instanceof RefusedArchiveError) refusals += 1;
       pauseMs = RETRY_MS * 2 ** attempt++;
       if (attempt === ATTEMPTS_MAX) {
@@ -106,7 +108,7 @@ async function transfer(
     if (answer.statusCode === BUSY_STATUS) return "busy";
     if (answer.statusCode !== 200) {
       const reason = Buffer.concat(await answer.toArray()).toString();
-      throw answer.statusCode === 404 ? new NotFoundError(reason) : new SystemError(reason);
+      throw answer.statusCode === 404 ? new UnheldImageError(reason) : new SystemError(reason);
     }
     let hasArrived = false;
     async function* archive(): AsyncIterable<Uint8Array> {
