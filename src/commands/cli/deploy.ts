@@ -107,13 +107,14 @@ export const deployCommand: Command = {
       const ask = (path: string, json: PlanRequest) =>
         askAboutReleases(options.host, `${pathOf(stack)}/${path}`, json);
       // A wrong file is refused before the build, which can take minutes.
-      const plan = checked((await ask("plan", await requestOf(options, checking))) as PlanAnswer);
+      const plan = checked((await ask("plan", requestOf(options, checking))) as PlanAnswer);
       const releases = (await get(`${pathOf(stack)}/releases`)) as readonly ReleaseAnswer[];
       if (source.isConverted && releases.length === 0) warn(conversionWarning(plan.Services));
       if (options["dry-run"]) {
         printPlan(checking, plan, built);
         return EXIT.well;
       }
+      const commit = commitOf(releaseFilesOf(source.files).directory);
       if (source.build !== undefined) await buildImages(source.build, options, workplace);
       const image = (Image: string, Login: string) =>
         askDaemon(options.host, "/weft/images/pull", "POST", {
@@ -121,7 +122,7 @@ export const deployCommand: Command = {
           timeoutMs: PULL_MS_MAX,
         });
       const final = await withPlannedData(source, { ask: get, pull: { image, warn } });
-      const request = await requestOf(options, final);
+      const request = { ...requestOf(options, final), Commit: await commit };
       const committed = await ending.commit(stack, () => ask("releases", request));
       printPlan(final, committed);
       print([releaseLine(committed)]);
@@ -148,11 +149,11 @@ async function clusterName(host: string | undefined): Promise<string> {
   return plainText(`${someOf(names.toSorted())}, through ${await daemonName(host)}`);
 }
 
-async function requestOf(options: Options, source: Source): Promise<PlanRequest> {
+function requestOf(options: Options, source: Source): PlanRequest {
   const { networks, secrets, configs, services, logins } = source.writes;
   if (services.length === 0)
     throw new InvalidParameterError("the file has no service, or only those of other profiles");
-  const { directory, names } = releaseFilesOf(source.files);
+  const { names } = releaseFilesOf(source.files);
   return {
     Networks: networks,
     Secrets: secrets,
@@ -164,7 +165,6 @@ async function requestOf(options: Options, source: Source): Promise<PlanRequest>
     Files: names,
     IsNamed: options.stack !== undefined,
     User: ownUser(),
-    Commit: await commitOf(directory),
   };
 }
 

@@ -1,5 +1,6 @@
 /** Runs Docker Compose, which reads the files: `.env`, `env_file`, `include`, `extends`, profiles and overrides. */
 import { type Json, recordOf } from "../../base/data/decode.ts";
+import { onceForEach } from "../../base/data/memo.ts";
 import { SystemError } from "../../base/errors.ts";
 import { CannotRunError, type ProgramInit, runProgram } from "../../base/process/program.ts";
 import { OLDEST_CLI } from "./docker-cli.ts";
@@ -42,10 +43,12 @@ export async function findCompose(environment = process.env): Promise<ComposePro
 }
 
 /** Without a CLI on this host, the stack has to suit the oldest one. */
-export async function dockerCliVersion(environment: NodeJS.ProcessEnv): Promise<number> {
-  const version = (await outputOf("docker", ["--version"], environment)) ?? "";
-  return Number(/^Docker version (\d+)\./.exec(version)?.[1] ?? OLDEST_CLI);
-}
+export const dockerCliVersion = onceForEach(
+  async (environment: NodeJS.ProcessEnv): Promise<number> => {
+    const version = (await outputOf("docker", ["--version"], environment)) ?? "";
+    return Number(/^Docker version (\d+)\./.exec(version)?.[1] ?? OLDEST_CLI);
+  },
+);
 
 /** Undefined if the program is missing or fails. */
 async function outputOf(
