@@ -8,6 +8,7 @@ import { summarizeFailures } from "./failures/table.ts";
 import { renderFloating } from "./floating/table.ts";
 import { renderHttps } from "./https/table.ts";
 import { renderIdle } from "./idle/table.ts";
+import { renderImages } from "./images/table.ts";
 import { busyNotice, hardwareOf, type MachineReport } from "./machine.ts";
 import { summarizeManagers } from "./managers/table.ts";
 import type { Part } from "./options.ts";
@@ -20,6 +21,7 @@ import { summarizeSwarm } from "./swarm/table.ts";
 
 /** The parts that have a table on the page. The others are only printed. */
 export const PAGE_TABLES = {
+  images: ({ images }) => images && renderImages(images),
   commands: ({ commands }) => commands && summarizeCommands(commands),
   swarm: ({ swarm }) => swarm && summarizeSwarm(swarm),
   encryption: ({ encryption }) => encryption && summarizeEncryption(encryption),
