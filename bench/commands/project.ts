@@ -13,7 +13,7 @@ const IMAGE = `${REGISTRY}/busybox`;
 export class Project {
   readonly stack: string;
   readonly services: number;
-  /** Of `web`, which publishes a port. Each other service has one task. */
+  /** The replicas of `web`, which publishes a port. Each other service has one task. */
   readonly replicas: number;
   readonly tasks: number;
   readonly volumes: number;

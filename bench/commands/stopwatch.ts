@@ -20,7 +20,7 @@ export interface Sample {
   readonly wallMs: number;
   /** From the command's start until its last new task runs. Undefined for a command that starts none. */
   readonly runningMs: number | undefined;
-  /** Of the command and its children. */
+  /** The CPU time of the command and its children. */
   readonly commandMs: number;
   /** The highest resident memory of one of those processes. */
   readonly peakBytes: number;
