@@ -302,6 +302,16 @@ test("a node gets all layers if its Engine cannot use those that it has", async 
   assert.deepEqual(n2.received, ["system", "app"]);
 });
 
+test("a node also gets all layers if its Engine fails before an archive's end", async (t) => {
+  const { n2, start, layers } = await cluster(t, "n1");
+  layers.set(IMAGE.id, ["system", "app"]).set(OTHER.id, ["system"]);
+  n2.all.add(OTHER.id);
+  const fail = () => Promise.reject(new Error("the base image cannot be described"));
+  t.mock.method(n2, "load", fail, { times: 2 });
+  await start("n2");
+  assert.deepEqual(n2.received, ["system", "app"]);
+});
+
 test("a holder with a damaged archive exports the image again", async (t) => {
   for (const holder of ["n1", "n2"]) {
     const { start, damage } = await cluster(t, holder);

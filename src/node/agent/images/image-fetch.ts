@@ -3,7 +3,13 @@ import { once } from "node:events";
 import type { ClientRequest, IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import { type Clock, delay } from "../../../base/clock.ts";
-import { messageOf, NotFoundError, SystemError, UnavailableError } from "../../../base/errors.ts";
+import {
+  isTemporary,
+  messageOf,
+  NotFoundError,
+  SystemError,
+  UnavailableError,
+} from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
 import { request as httpRequest } from "../../../base/net/node-http.ts";
 import type { Serial } from "../../../base/serial.ts";
@@ -51,7 +57,7 @@ export interface ImageFetchInit {
 
 /** The leader knows that no node has the image. */
 class UnheldImageError extends NotFoundError {}
-/** A whole archive has arrived, and the Engine has not loaded it. */
+/** The transfer and the Engine work, but the Engine has not loaded the archive. */
 class RefusedArchiveError extends SystemError {}
 
 interface Attempt extends ImageFetchInit {
@@ -110,13 +116,18 @@ async function transfer(
       const reason = Buffer.concat(await answer.toArray()).toString();
       throw answer.statusCode === 404 ? new UnheldImageError(reason) : new SystemError(reason);
     }
-    let hasArrived = false;
+    let isBroken = false;
     async function* archive(): AsyncIterable<Uint8Array> {
-      yield* withProgress(answer, clock, onProgress);
-      hasArrived = true;
+      try {
+        yield* withProgress(answer, clock, onProgress);
+      } catch (error) {
+        isBroken = true;
+        throw error;
+      }
     }
     await store.load(image, archive(), signal).catch((cause: unknown) => {
-      throw hasArrived ? new RefusedArchiveError(messageOf(cause), { cause }) : cause;
+      if (isBroken || isTemporary(cause) || signal.aborted) throw cause;
+      throw new RefusedArchiveError(messageOf(cause), { cause });
     });
     return "loaded";
   } finally {
