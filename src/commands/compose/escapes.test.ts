@@ -26,3 +26,10 @@ it("output that is not escaped or not JSON is refused, and not quoted", () => {
     message: "Docker Compose has printed no project in JSON. Update it",
   });
 });
+
+it("a value that Compose could not decode is refused, and is not quoted", () => {
+  for (const value of ["J\uFFFDrgen", "J\\ufffdrgen"]) {
+    const printed = `{"services":{"db":{"environment":{"PASSWORD":"${value}"}}}}`;
+    assert.throws(() => parseProject(printed), /^(?!.*rgen).*PASSWORD .* not UTF-8/);
+  }
+});

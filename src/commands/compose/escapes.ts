@@ -10,13 +10,27 @@ export function parseProject(json: string): Json {
   if (json.replaceAll("$$", "").includes("$")) {
     throw new InvalidParameterError("this version of Docker Compose does not escape $. Update it");
   }
+  // Compose replaces the bytes of an `env_file` or of `.env` that are not UTF-8.
+  let damaged: string | undefined;
+  const project = parsed(json.replaceAll("$$", "$"), (key, value) => {
+    if (typeof value === "string" && value.includes("\uFFFD")) damaged ??= key;
+    return value;
+  });
+  if (!isRecord(project))
+    throw new InvalidParameterError("Docker Compose has printed no project in JSON. Update it");
+  if (damaged === undefined) return project;
+  throw new InvalidParameterError(
+    `the value of ${damaged} has a character that is not UTF-8. Save .env and each env_file as UTF-8`,
+  );
+}
+
+/** Undefined for other text. The parser's message would quote it, and it may contain passwords. */
+function parsed(json: string, reviver: (key: string, value: unknown) => unknown): unknown {
   try {
-    const project: unknown = JSON.parse(json.replaceAll("$$", "$"));
-    if (isRecord(project)) return project;
+    return JSON.parse(json, reviver);
   } catch {
-    // The parser's message would quote the text, which may contain passwords.
+    return undefined;
   }
-  throw new InvalidParameterError("Docker Compose has printed no project in JSON. Update it");
 }
 
 /** JSON, which is also YAML. The CLI replaces variables in values, but not in keys. */
