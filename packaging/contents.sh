@@ -147,6 +147,10 @@ add_shared_files() {
   gzip -9n "$package/usr/share/man/man8/weft.8"
   doc=$package/usr/share/doc/weft
   (cd "$root/docs" && find . -type f -exec install -D -m 644 {} "$doc/{}" \;)
+  # The manual links to the pages of modules, and they link back.
+  (cd "$root" && find src bench test -name '*.md' -exec install -D -m 644 {} "$doc/{}" \;)
+  find "$doc/src" "$doc/bench" "$doc/test" -name '*.md' -exec sed -i -E 's#\]\(((\.\./)+)docs/#](\1#g' {} +
+  (cd "$root/docs" && find . -name '*.md' -exec sed -i -E 's#\]\(((\.\./)*)\.\./(src|bench|test)/#](\1\3/#g' "$doc/{}" \;)
   gzip -9nc "$root/CHANGELOG.md" >"$doc/changelog.gz"
   sed -i 's|(\.\./\.\./CHANGELOG\.md)|(../changelog.gz)|' "$doc"/operate/*.md
   install -m 644 "$root/LICENSE" "$doc/copyright"

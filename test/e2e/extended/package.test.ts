@@ -77,6 +77,21 @@ describe("an installed Weft", { skip: (await labUnavailable()) ?? false }, () =>
       assert.match(line, /^lib(c|dl|m|pthread|rt)\.so/);
   });
 
+  it("has each page to which the users' pages link", () => {
+    const manual = join(root, "usr/share/doc/weft");
+    const links = globSync("{start,guides,operate,reference}/*.md", { cwd: manual }).flatMap(
+      (page) =>
+        [...readFileSync(join(manual, page), "utf8").matchAll(/\]\(([^)#:]+\.md)[)#]/g)].map(
+          ([, target = ""]) => join(page, "..", target),
+        ),
+    );
+    assert.ok(links.includes("src/node/datapath/ACCESS.md"));
+    assert.deepEqual(
+      links.filter((link) => link.startsWith("..") || !existsSync(join(manual, link))),
+      [],
+    );
+  });
+
   it("does not contain the path at which the build installed Node.js", async () => {
     const { stdout } = await run(["grep", "-rlF", join(REPOSITORY, "node_modules/.nodejs"), lib]);
     assert.equal(stdout, "");
