@@ -2,7 +2,7 @@
  * How the cluster's objects are kept in etcd, and how etcd's events become the store's. Pure.
  *
  *     w/o/<kind>/<id>   an object, as JSON
- *     w/p/<kind>/<id>   the same for kinds that earlier versions of Weft do not know. They ignore these keys
+ *     w/p/<kind>/<id>   the same for later kinds (`isLaterKind`)
  *     w/head            the store's revision, and the token of the commit that wrote it
  *     w/leader          the node ID of the manager that leads
  *     w/s/<name>        a manager's secret, such as the CA's key

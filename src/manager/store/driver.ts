@@ -56,8 +56,8 @@ export class RevisionConflict extends Error {
 }
 
 /**
- * Whether earlier versions of Weft do not know the kind. They fail if they read such an object, so drivers store it where
- * those versions do not look.
+ * Whether the kind came after the store's first format. Stores have such objects apart from the others, so drivers must look
+ * for them there.
  */
 export function isLaterKind(kind: string): boolean {
   return kind === "volume";

@@ -1,6 +1,6 @@
 /**
- * The tables with a store's objects. Objects of later kinds have a table of their own, which earlier versions of Weft
- * ignore. It is made for the first such object, because a store has to open on a full disk too.
+ * The tables with a store's objects. Objects of later kinds have a table of their own.
+ * It is made for the first such object, because a store has to open on a full disk too.
  */
 import type { DatabaseSync } from "node:sqlite";
 import { isLaterKind } from "./driver.ts";

@@ -1,7 +1,6 @@
 /** Host names of a service that some or all nodes do not serve. */
 
 import { onceForEach } from "../../../base/data/memo.ts";
-import { command } from "../../../base/text/shell-command.ts";
 import { wildcardOver } from "../../../shared/certificates/server-certificate.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
@@ -17,8 +16,8 @@ import {
 } from "../../../shared/cluster/routes/http-labels.ts";
 import { authSecretsOf, htpasswdFix } from "../../store/queries/route-users.ts";
 import { type Cause, cause } from "../cause.ts";
-import { concerning, type Subject } from "../subject.ts";
-import { counted, namesOf, someOf } from "../words.ts";
+import { type Subject } from "../subject.ts";
+import { namesOf, someOf } from "../words.ts";
 import { proxyCause } from "./proxy-causes.ts";
 
 export function routeCauses(subject: Subject): readonly Cause[] {
@@ -29,7 +28,6 @@ export function routeCauses(subject: Subject): readonly Cause[] {
     ...takenNames(subject, routes),
     ...closedRoutes(subject),
     ...routes.flatMap((route) => redirectLoop(subject, route)),
-    ...unreachableTasks(subject),
     ...reportedProblems(subject, routes),
     ...emptyHeaderWarnings(subject.service.spec.labels, routes).map((problem) =>
       cause({ kind: "label", severity: "warning", problem, fix: "", harm: "none" }),
@@ -129,25 +127,6 @@ function takenNames(
           fix: `Remove the name from one of the labels ${LABELS.httpHost.name}, or give one service another ${LABELS.httpPath.name}.`,
         }),
   );
-}
-
-/** Tasks that a manager of an earlier version has started for these labels. An update replaces any others. */
-function unreachableTasks({ service, running }: Subject): readonly Cause[] {
-  const tasks = running.filter(
-    ({ specVersion, networksAttachments }) =>
-      specVersion.index === service.specVersion.index &&
-      networksAttachments.every(({ network }) => network.overlay),
-  );
-  if (tasks.length === 0) return [];
-  return [
-    cause({
-      kind: "proxy",
-      severity: "failing",
-      problem: `the proxy cannot reach ${counted(tasks.length, "task")} without an address in the ingress network`,
-      fix: `Run ${command("docker", "service", "update", "--force", service.spec.name)}.`,
-      ...concerning(tasks),
-    }),
-  ];
 }
 
 const readyNodes = onceForEach((nodes: readonly Node[]) =>

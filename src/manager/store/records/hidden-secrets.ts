@@ -8,7 +8,7 @@ import { derivedID, type SecretID } from "../../../base/ids.ts";
 import type { Payload, Secret } from "../../../shared/cluster/objects.ts";
 import type { Transaction } from "../store.ts";
 
-/** Earlier versions of Weft hide only this prefix, so records of every kind have it. */
+/** Stored records of every kind have this prefix. */
 export const HIDDEN_PREFIX = "~acme~";
 
 export function isHiddenRecord({ spec }: Pick<Payload, "spec">): boolean {
