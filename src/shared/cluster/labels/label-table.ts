@@ -75,7 +75,7 @@ export const LABELS = {
     parse: parseWait,
     default: undefined,
     defaultText:
-      "three heartbeat periods, so 15s. 30s for jobs and tasks that write to their node. 10m for local data after an orderly shutdown",
+      "three heartbeat periods, so 15s. 30s for jobs and tasks that write to their node. 10m for local data after an orderly shutdown. Under the volume policy stay, a task with local data waits for ever",
     ifWrong: FOR_EVER,
     syntax: "DURATION|never",
     example: "5m",
