@@ -36,6 +36,7 @@ export class RunSession {
   readonly #cut = Promise.withResolvers<number>();
   #connection: Duplex | undefined;
   #isRunning = false;
+  #hasOutput = false;
   #wasInterrupted = false;
   #isOver = false;
 
@@ -81,6 +82,8 @@ export class RunSession {
     this.#isRunning = State === "started";
     switch (State) {
       case "preparing":
+        // The node's report of the start can arrive after the program's first output.
+        if (this.#hasOutput) return;
         if (Message !== "" && Message !== last?.Message) say(`the task ${Message}`);
         return;
       case "prepared":
@@ -122,9 +125,13 @@ export class RunSession {
 
   async #print(connection: Duplex): Promise<void> {
     const chunks = connection as AsyncIterable<Uint8Array>;
-    if (this.#hasTerminal) for await (const data of chunks) await write(process.stdout, data);
+    const pass = (stream: NodeJS.WriteStream, data: Uint8Array) => {
+      this.#hasOutput = true;
+      return write(stream, data);
+    };
+    if (this.#hasTerminal) for await (const data of chunks) await pass(process.stdout, data);
     else
-      for await (const { stream, data } of demultiplex(chunks)) await write(process[stream], data);
+      for await (const { stream, data } of demultiplex(chunks)) await pass(process[stream], data);
   }
 
   async #resize(): Promise<void> {
