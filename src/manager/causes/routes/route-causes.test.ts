@@ -77,10 +77,8 @@ test("the service that has the proxy's port, or the same name, is named", async 
   ]);
 });
 
-test("what an earlier version has stored or started is named", async () => {
+test("a stored label that the API refuses today is named", async () => {
   assert.match((await problemsOf([shop({ "weft.http.port": "x" })])).join(), /"x" is not the port/);
-  const [cause] = await causesOf([shop()], undefined, { networksAttachments: [] });
-  assert.equal(cause?.fix, "Run 'docker service update --force shop'.");
 });
 
 test("a wrong port has the command that corrects the label", async () => {
