@@ -12,7 +12,7 @@ import {
 } from "../image-parts.ts";
 import { entryOf, indexOf, packed, pathOf } from "./archive-layout.ts";
 
-/** An image without this field has the OCI format. */
+/** A manifest without `mediaType` has this type. */
 const OCI_MANIFEST = "application/vnd.oci.image.manifest.v1+json";
 
 /** The Engine's own blobs of these lowest layers. Empty if its store has no blobs. */
@@ -26,7 +26,7 @@ export class CompletedArchive {
   #manifest: v.InferOutput<typeof ManifestSchema> | undefined;
   #diffIDs: readonly string[] | undefined;
   #blobs = 0;
-  /** The paths of the manifest's layers that have not passed. */
+  /** The paths of the manifest's layers that the archive has not had so far. */
   #absent = new Set<string>();
 
   constructor(ownBlobs: OwnBlobs) {
