@@ -196,12 +196,20 @@ const writtenBy = onceForEach(
     ),
 );
 
-/** A node's wanted tasks by volume. */
+/** A dismissed task is about to leave its copy. A one-off has its node before the scheduler confirms that. */
+function isUser(task: Task): boolean {
+  if (task.orchestration?.isDismissed === true) return false;
+  return (
+    isInPhase(task, "starting", "running") ||
+    (task.oneOff !== undefined && isInPhase(task, "pending"))
+  );
+}
+
+/** A node's users by volume. */
 const usersAmong = onceForEach((tasks: readonly Task[]) => {
   const users = new Map<string, Task[]>();
-  for (const task of tasks) {
+  for (const task of tasks.filter(isUser)) {
     for (const { name } of followedVolumesOf(asReplica(task))) {
-      if (!isInPhase(task, "starting", "running")) continue;
       const known = users.get(name);
       if (known === undefined) users.set(name, [task]);
       else known.push(task);

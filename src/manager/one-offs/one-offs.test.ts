@@ -3,10 +3,20 @@ import { test } from "node:test";
 import { silentLogger } from "../../base/logger.ts";
 import { NODE_FEATURES } from "../../shared/cluster/nodes/node-features.ts";
 import type { ServiceSpec } from "../../shared/cluster/objects.ts";
+import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { diagnoser } from "../causes/diagnosis.ts";
+import { forgetCopies } from "../local-volumes/volume-choices.ts";
 import type { SimulatedCluster } from "../orchestrator/testing/simulated-cluster.ts";
-import { claims, database, deploy, STAY, scale } from "../orchestrator/testing/volume-clusters.ts";
+import {
+  claims,
+  database,
+  deploy,
+  STAY,
+  scale,
+  stayingCluster,
+} from "../orchestrator/testing/volume-clusters.ts";
 import { LEASE_MS, OneOffs } from "./one-offs.ts";
+import { planOneOff } from "./plan-one-off.ts";
 
 const REQUEST = { service: "db", command: ["sh"] };
 const NEVER = new AbortController().signal;
@@ -130,3 +140,33 @@ test("the next leader ends the one-offs, and the last one their questions", asyn
   assert.equal(await world.exists(id), false);
   await next.stop();
 });
+
+for (const service of ["db", "restore"]) {
+  for (const free of ["n2", "n3"]) {
+    test(`a one-off of ${service} right after 'weft volume forget' gets the replica's new node, ${free}`, async () => {
+      await using cluster = await stayingCluster(["n1", "n2", "n3"]);
+      for (const id of ["n1", "n2", "n3"]) await setFeatures(cluster, id, NODE_FEATURES);
+      const setAvailability = async (availability: "active" | "pause", ...ids: string[]) => {
+        for (const id of ids) await cluster.changeNode(id, { availability });
+      };
+      await setAvailability("pause", "n2", "n3");
+      await deploy(cluster, "db");
+      await deploy(cluster, "restore", { mode: { replicated: { replicas: 0 } } });
+      await cluster.changeNode("n1", { state: "down" });
+      await setAvailability("active", free);
+      // The orchestrator has not yet replaced the task on n1.
+      await cluster.store.update((tx) => {
+        forgetCopies(tx, "data", new Set(["n1"]));
+        const source = tx.get("service", service) ?? assert.fail();
+        tx.put("task", planOneOff(tx, source, { service, command: [] }, "2030-01-01T00:00:00Z"));
+        for (const node of tx.list("node"))
+          tx.put("node", { ...node, spec: { ...node.spec, availability: "active" } });
+      });
+      const tasks = (await cluster.settle()).list("task").filter(isWanted);
+      assert.deepEqual(
+        tasks.map(({ nodeID }) => nodeID),
+        [free, free],
+      );
+    });
+  }
+}

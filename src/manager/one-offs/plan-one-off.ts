@@ -8,6 +8,7 @@ import { asReplica } from "../../shared/cluster/tasks/one-off.ts";
 import { isInPhase, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   bindsAgainOn,
+  directoriesOn,
   hasCopy,
   hasDirectories,
   writesOnlySharesOn,
@@ -16,6 +17,7 @@ import { nodeName } from "../causes/words.ts";
 import { withRequiredVolumes } from "../local-volumes/closed-copies.ts";
 import { mountsAny, volumeMoves } from "../local-volumes/move-marks.ts";
 import { placeOf } from "../local-volumes/task-place.ts";
+import { spareStateOf } from "../local-volumes/volume-claims.ts";
 import { unavailability } from "../scheduler/filters.ts";
 import { NodeInfo, usageOf } from "../scheduler/node-info.ts";
 import { Pipeline } from "../scheduler/pipeline.ts";
@@ -90,9 +92,15 @@ function homesOf(
     return place.nodes.toSorted((a, b) => rankOf(a) - rankOf(b));
   }
   // The files of a global service, of a cache or of a job's bind mount are where its tasks have run.
-  const [last] = used;
+  const kept = used.filter((node) => !isGivenUpOn(node, replica));
+  const [last] = kept;
   if (last === undefined || writesOnlySharesOn(last, replica)) return undefined;
-  return replica.slot === undefined ? [...new Set(used)] : [last];
+  return replica.slot === undefined ? [...new Set(kept)] : [last];
+}
+
+/** Whether a user has given up each of the task's directories on the node. */
+function isGivenUpOn(node: Node, task: Task): boolean {
+  return directoriesOn(node, task).every((name) => spareStateOf(node, name) === "forgotten");
 }
 
 function iterationOf(service: Service): number | undefined {
