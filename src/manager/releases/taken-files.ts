@@ -4,6 +4,7 @@ import {
   type Service,
   type ServiceSpec,
 } from "../../shared/cluster/objects.ts";
+import { hasFiles } from "../../shared/cluster/volumes/local-volumes.ts";
 import { withUnnamedVolumes } from "../../shared/cluster/volumes/project-mounts.ts";
 import { releasesOf } from "../store/records/releases.ts";
 import type { Snapshot } from "../store/store.ts";
@@ -11,22 +12,25 @@ import { isSameVersion } from "./running-release.ts";
 
 /**
  * A version that other commands have deployed may have anonymous volumes. A release has moved their files into named
- * ones, so that version needs those.
+ * ones, so that version needs those. `service` is undefined if it was removed.
  */
 export function withTakenFiles(
   snapshot: Snapshot,
   stack: string,
-  { id }: Service,
+  service: Service | undefined,
   before: ServiceSpec,
 ): ServiceSpec {
-  const isOfDeploy = releasesOf(snapshot, stack)
+  const deployed = releasesOf(snapshot, stack)
     .filter(({ number, repeats }) => number > 0 && repeats === undefined)
     .flatMap(({ specs }) => specs)
-    .some((spec) => spec.name === before.name && isSameVersion(spec, before));
-  if (isOfDeploy) return before;
-  const used = snapshot
-    .tasksOfService(id)
+    .filter(({ name }) => name === before.name);
+  if (deployed.some((spec) => isSameVersion(spec, before))) return before;
+  // A task shows the move before its node reports the files, but the files outlast the task.
+  const used = (service === undefined ? [] : snapshot.tasksOfService(service.id))
     .filter(({ status }) => isTaskStateAtLeast(status.state, "ready"))
     .flatMap(({ spec }) => spec.containerSpec.mounts ?? []);
-  return withUnnamedVolumes(before, used);
+  const filled = deployed
+    .flatMap(({ taskTemplate }) => taskTemplate.containerSpec.mounts ?? [])
+    .filter(({ source = "" }) => snapshot.list("node").some((node) => hasFiles(node, source)));
+  return withUnnamedVolumes(before, [...used, ...filled]);
 }

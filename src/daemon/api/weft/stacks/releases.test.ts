@@ -105,6 +105,29 @@ describe("a failed release", () => {
     });
   }
 
+  for (const way of ["scaled to 0", "pruned"]) {
+    it(`keeps the taken files in a rollback, if the service was ${way} meanwhile`, async () => {
+      await using stack = await ReleasedStack.start();
+      await stack.deploy([web("v1"), worker("v1")]);
+      await stack.cluster.store.update((tx) => {
+        for (const release of releasesOf(tx, "shop")) deleteRelease(tx, release);
+        const { description = assert.fail(), ...node } = tx.get("node", "n1") ?? assert.fail();
+        const volumes = { localVolumes: ["named"], filledVolumes: ["named"] };
+        tx.put("node", { ...node, description: { ...description, ...volumes } });
+      });
+      const VolumeOptions = { Labels: { [UNNAMED_LABEL]: "/data" } };
+      const Mounts = [{ Type: "volume", Source: "named", Target: "/data", VolumeOptions }];
+      await stack.deploy([web("v2", { container: { Mounts } }), worker("v1")]);
+      const none = { container: { Mounts }, Mode: { Replicated: { Replicas: 0 } } };
+      if (way === "pruned") await stack.deploy([worker("v1")], { Prune: true });
+      else await stack.deploy([web("v2", none), worker("v1")]);
+      await stack.wait(60);
+      await stack.rollBack(0);
+      const { image, mounts } = stack.service("web").spec.taskTemplate.containerSpec;
+      assert.deepEqual([image, mounts?.map(({ source }) => source)], ["v1", ["named"]]);
+    });
+  }
+
   it("is undone in a stack of other commands, whose unchanged services never restart", async () => {
     await using stack = await ReleasedStack.start();
     await stack.deploy([web("v1"), worker("v1")]);

@@ -96,11 +96,7 @@ export function planRollback(tx: Transaction, rollback: Rollback): Plan {
     const service = stored.get(old.name);
     if (!service && added.some((each) => renaming(earlier, each, old) === "other image")) return [];
     const version = (service && lastRunOf(earlier, stack, service)) ?? old;
-    const spec = specAfter(
-      tx,
-      service ? withTakenFiles(earlier, stack, service, version) : old,
-      service,
-    );
+    const spec = specAfter(tx, withTakenFiles(earlier, stack, service, version), service);
     const Action = service ? stayOf(earlier, service, spec) : runsAtWrite(spec) && "job";
     if (Action) services.push({ Name: spec.name, Action });
     return Action ? [] : spec;
