@@ -136,11 +136,13 @@ export const TASKS: Features = {
 
   async "a task with a volume waits for its node"(cluster) {
     const { n1, n2 } = cluster;
-    const data = "--mount type=volume,source=data,target=/data --label weft.failover.after=never";
+    const data = "--mount type=volume,source=data,target=/data";
     await cluster.create("db", `${data} ${ON_N2} ${SLEEP}`);
     await n1.sh("docker service update -d --constraint-rm node.hostname==n2 db");
     await n2.sh("systemctl stop docker");
-    await n1.shows("docker service ps --no-trunc db", /weft\.failover\.after=never/);
+    // The node may report the task's end before it counts as down.
+    const reason = /waits for (its node|n2), which has its (volume )?data/;
+    await n1.shows("docker service ps --no-trunc db", reason);
     await n2.sh("systemctl start docker");
     await n2.shows("docker ps --format {{.Names}}", /^db\.1\./);
     assert.equal(await n1.sh("docker ps -q"), "");
