@@ -13,7 +13,7 @@ export async function countPackets(
   selector: string,
 ): Promise<() => Promise<number>> {
   const table = `table inet counter${++counters}`;
-  const chain = `chain count { type filter hook ${hook} priority -400; ${selector} counter; }`;
+  const chain = `chain own { type filter hook ${hook} priority -400; ${selector} counter; }`;
   await inNamespace(namespace, ["nft", `${table} { ${chain}; }`]);
   return async () => {
     const listed = await inNamespace(namespace, ["nft", `list ${table}`]);
