@@ -21,8 +21,8 @@ test("the median of an even number of values is the mean of the two in the middl
   assert.ok(Number.isNaN(median([])));
 });
 
-test("quantiles lie within the values and grow with their share", () => {
-  fc.assert(
+test("quantiles lie within the values and grow with their share", async () => {
+  await fc.assert(
     fc.property(numbers, fc.double({ min: 0, max: 1, noNaN: true }), (values, share) => {
       const found = quantile(values, share);
       assert.ok(found >= Math.min(...values) && found <= Math.max(...values));
@@ -31,8 +31,8 @@ test("quantiles lie within the values and grow with their share", () => {
   );
 });
 
-test("the order of the runs makes no difference", () => {
-  fc.assert(
+test("the order of the runs makes no difference", async () => {
+  await fc.assert(
     fc.property(numbers, (values) => {
       assert.deepEqual(summarize(values), summarize([...values].reverse()));
     }),
@@ -62,10 +62,10 @@ test("a round that only one path has is ignored", () => {
   assert.equal(pairedRatio([1], [0]), undefined);
 });
 
-test("percentiles of merged histograms equal those of all samples", () => {
+test("percentiles of merged histograms equal those of all samples", async () => {
   const samples = fc.array(fc.integer({ min: 1, max: 50 }), { minLength: 1, maxLength: 60 });
   const share = fc.constantFrom(0.5, 0.99, 0.999, 1);
-  fc.assert(
+  await fc.assert(
     fc.property(samples, samples, share, (one, other, at) => {
       const merged = mergeHistograms([histogramFrom(one), histogramFrom(other)]);
       const all = [...one, ...other].sort((a, b) => a - b);

@@ -44,7 +44,7 @@ class Stream {
       this.#waitedMs = performance.now() - startedAt;
       this.#sending = setInterval(() => this.#send(), CHUNK_INTERVAL_MS);
     });
-    this.#socket.on("data", (chunk) => this.#onEcho(chunk));
+    this.#socket.on("data", (chunk: Buffer) => this.#onEcho(chunk));
     this.#socket.on("end", () => this.#onEnd());
     this.#socket.on("error", (error: NodeJS.ErrnoException) =>
       this.#finish(error.code ?? error.message),

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { until } from "../../src/lab/until.ts";
 import { CLIENT, LAN, Lab, lan6, whyNot } from "./datapath/lab.ts";
 import { Overlays } from "./datapath/overlays.ts";
@@ -49,7 +49,7 @@ describe("UDP flows at published ports", { skip: whyNot() }, () => {
   });
 
   it(`follow random changes (seed ${SEED})`, async () => {
-    for (const step of randomSteps(SEED, STEPS)) await follow(step);
+    for (const step of await randomSteps(SEED, STEPS)) await follow(step);
   });
 
   it("keep their fixed ports when the next task starts beside the last one", async () => {
@@ -200,10 +200,9 @@ describe("UDP flows to virtual IPs", { skip: whyNot() }, () => {
       service: fc.constantFrom(0, 0, 1, 1, undefined),
       isDraining: fc.constantFrom(false, false, true),
     });
-    const steps = fc.sample(fc.tuple(role, role, role), {
+    const steps = await fc.sample(fc.noBias(fc.tuple(role, role, role)), {
       seed: SEED,
       numRuns: STEPS,
-      unbiased: true,
     });
     for (const [at, roles] of steps.entries()) {
       if (at % 5 === 4) await lab.host("h1").killDaemon();

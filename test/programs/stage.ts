@@ -29,8 +29,7 @@ const RESOLVER = [
 ];
 
 export type Orchestrator =
-  | { readonly kind: "swarm" }
-  | { readonly kind: "weft"; readonly program: string };
+  { readonly kind: "swarm" } | { readonly kind: "weft"; readonly program: string };
 
 /** A running container, as its Engine lists it. */
 export interface Container {

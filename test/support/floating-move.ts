@@ -35,7 +35,7 @@ async function holderAt(host: Host, address: string, living: readonly Host[]): P
   assert.ok(Holder, `${host.name} knows no holder`);
   const alive = Members.filter(({ State }) => State === "alive");
   for (const { name } of living) {
-    const isReady = [alive, [Holder, ...Standby]].every((nodes) =>
+    const isReady: boolean = [alive, [Holder, ...Standby]].every((nodes) =>
       nodes.some((node) => node.Hostname === name && !("Unserved" in node)),
     );
     assert.ok(isReady, `${name} does not stand by, as ${host.name} sees it`);

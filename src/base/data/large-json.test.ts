@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { jsonInParts, parseLargeJson } from "./large-json.ts";
 
 const RUNS = { seed: 1, numRuns: 1_000 };
@@ -14,9 +14,9 @@ function outcome(parse: () => unknown): unknown {
   }
 }
 
-test("JSON that is split has the result of JSON.parse, also when it is damaged", () => {
+test("JSON that is split has the result of JSON.parse, also when it is damaged", async () => {
   const insertion = fc.constantFrom("", "", " ", ...'"\\,:[]{}1'.split(""));
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.jsonValue(),
       fc.nat(2),
@@ -37,8 +37,8 @@ test("JSON that is split has the result of JSON.parse, also when it is damaged",
   );
 });
 
-test("the parts of an object are its JSON", () => {
-  fc.assert(
+test("the parts of an object are its JSON", async () => {
+  await fc.assert(
     fc.property(fc.dictionary(fc.string(), fc.jsonValue({ maxDepth: 2 })), (object) => {
       assert.equal([...jsonInParts(object)].join(""), JSON.stringify(object));
     }),

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { isSealed, SealedTextError, SealingKey, sealedWith } from "./sealing-key.ts";
 
-test("any text is read back with its key and name", () => {
+test("any text is read back with its key and name", async () => {
   const key = SealingKey.generate();
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit: "binary" }), fc.string(), (text, name) => {
       const sealed = key.seal(text, name);
       assert.ok(isSealed(sealed));

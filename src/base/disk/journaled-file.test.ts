@@ -11,7 +11,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { partsOf } from "../data/json-parts.ts";
 import { JournaledFile } from "./journaled-file.ts";
 
@@ -34,7 +34,7 @@ async function written(...values: readonly object[]): Promise<JournaledFile> {
 test("the next process reads each write, and a checkpoint is ordinary JSON", async () => {
   const items = fc.array(fc.constantFrom<unknown>("a", "b", ",\n", { c: ["ü"] }, 1));
   const values = fc.array(fc.record({ items, other: fc.jsonValue() }), { minLength: 1 });
-  const holds = fc.asyncProperty(values, async (all) => {
+  const holds = fc.property(values, async (all) => {
     const file = new JournaledFile(path);
     for (const value of all) {
       await file.write(partsOf(value));

@@ -32,8 +32,8 @@ describe("a page of metrics", () => {
     assert.equal(metricsPage([metric("weft_nodes", [])]), "");
   });
 
-  it("is valid for any label value", () => {
-    fc.assert(
+  it("is valid for any label value", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: "grapheme" }), fc.double({ noNaN: true }), (name, value) => {
         const page = metricsPage([metric("weft_nodes", [{ labels: { name }, value }])]);
         const [read] = parseMetrics(page).get("weft_nodes")?.samples.values() ?? [];

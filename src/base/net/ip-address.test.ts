@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { SocketAddress } from "node:net";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   addressBytes,
   addressOfBytes,
@@ -38,8 +38,8 @@ test("other texts have no bytes, and other lengths are no address", () => {
   assert.equal(addressOfBytes(Buffer.alloc(5)), undefined);
 });
 
-test("any IPv6 address survives both conversions", () => {
-  fc.assert(
+test("any IPv6 address survives both conversions", async () => {
+  await fc.assert(
     fc.property(fc.ipV6(), (text) => {
       const bytes = addressBytes(text) ?? Buffer.alloc(0);
       const back = addressOfBytes(bytes) ?? "";
@@ -73,7 +73,7 @@ test("addresses, networks and objects with them are separated by family", () => 
   );
 });
 
-test("IPv6 addresses are written as the system writes them", () => {
+test("IPv6 addresses are written as the system writes them", async () => {
   const group = fc.oneof(fc.constant(0), fc.integer({ min: 0, max: 0xffff }));
   const any = fc.tuple(...Array.from({ length: 8 }, () => group));
   // These are written with an IPv4 address inside.
@@ -81,7 +81,7 @@ test("IPv6 addresses are written as the system writes them", () => {
     .tuple(fc.constantFrom(0, 0xffff), group, group)
     .map((last) => [0, 0, 0, 0, 0, ...last]);
   const groups = fc.oneof(any, embedding);
-  fc.assert(
+  await fc.assert(
     fc.property(groups, (made) => {
       const whole = made.map((each) => each.toString(16).padStart(4, "0"));
       const text = new SocketAddress({ address: whole.join(":"), family: "ipv6" }).address;

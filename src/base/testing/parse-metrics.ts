@@ -41,7 +41,7 @@ export function parseMetrics(page: string): ReadonlyMap<string, ParsedFamily> {
 
 function checkLabels(text: string, line: string): void {
   const seen = new Set<string>();
-  for (let rest = text; rest !== ""; ) {
+  for (let rest = text; rest !== "";) {
     const label = LABEL.exec(rest);
     if (label === null) throw new Error(`invalid labels: ${line}`);
     if (seen.has(label[1] ?? "")) throw new Error(`a label appears twice: ${line}`);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { readEnvFile } from "./env-file.ts";
 
 test("a file is read as users type it", () => {
@@ -24,9 +24,9 @@ test("a wrong line is named", () => {
     assert.equal(readEnvFile(`Z=1\n${line}\nY=2`), 2, line);
 });
 
-test("any quoted value is kept, and any other text gives variables or one of its lines", () => {
+test("any quoted value is kept, and any other text gives variables or one of its lines", async () => {
   const texts = fc.string({ unit: fc.constantFrom(..."A= \t\n#'\"\\$".split("")) });
-  fc.assert(
+  await fc.assert(
     fc.property(texts, (text) => {
       const quoted = `A="${text.replaceAll(/["\\]/g, "\\$&")}"`;
       assert.deepEqual(readEnvFile(quoted), new Map([["A", text]]));

@@ -64,7 +64,7 @@ function* matchesIn(
     const length = Math.min(RUN_LENGTH, secret.length);
     for (const at of commonRuns(text, secret, length)) isSecret.fill(1, at, at + length);
   }
-  for (let from = isSecret.indexOf(1); from !== -1; ) {
+  for (let from = isSecret.indexOf(1); from !== -1;) {
     const to = isSecret.indexOf(0, from);
     yield [from, to];
     from = isSecret.indexOf(1, to);

@@ -4,7 +4,7 @@ import { mkdtempDisposableSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { command, commandLine } from "./shell-command.ts";
 
 test("ordinary words stay as they are", () => {
@@ -12,7 +12,7 @@ test("ordinary words stay as they are", () => {
   assert.equal(commandLine("echo", "a b", "a!=b", ""), 'echo "a b" "a!=b" ""');
 });
 
-test("bash reads any words back unchanged, also with history expansion", () => {
+test("bash reads any words back unchanged, also with history expansion", async () => {
   using directory = mkdtempDisposableSync(join(tmpdir(), "weft-shell-"));
   const unit = fc.oneof(
     fc.constantFrom(
@@ -36,5 +36,5 @@ test("bash reads any words back unchanged, also with history expansion", () => {
     });
     assert.deepEqual(output.split("\0"), [...words, ""]);
   };
-  fc.assert(fc.property(lists, isReadBack), { numRuns: 30 });
+  await fc.assert(fc.property(lists, isReadBack), { numRuns: 30 });
 });

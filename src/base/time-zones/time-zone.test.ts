@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempDisposableSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type TimeZone, timeZoneOf } from "./time-zone.ts";
 import { decodeZoneFile, offsetAt } from "./zone-rules.ts";
 
@@ -74,10 +74,10 @@ test("rules change the offset at the same second as Node.js does", () => {
   }
 });
 
-test("a damaged zone file is refused, or gives offsets", () => {
+test("a damaged zone file is refused, or gives offsets", async () => {
   const whole = zoneFile("CET-1CEST,M3.5.0,M10.5.0/3");
   const damages = fc.array(fc.tuple(fc.nat(whole.length - 1), fc.nat(255)), { maxLength: 4 });
-  fc.assert(
+  await fc.assert(
     fc.property(damages, (bytes) => {
       const file = Buffer.from(whole);
       for (const [at, value] of bytes) file[at] = value;

@@ -6,8 +6,7 @@ import type { PlannedService, ReleaseAnswer } from "../../daemon/api/weft/stacks
 import { awaitRelease } from "./release-wait.ts";
 
 type Second =
-  | readonly [releases: readonly ReleaseAnswer[], services: readonly WhyService[]]
-  | "away";
+  readonly [releases: readonly ReleaseAnswer[], services: readonly WhyService[]] | "away";
 
 const release = (
   number: number,

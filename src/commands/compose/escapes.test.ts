@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { fillIn } from "../../shared/cluster/tasks/template.ts";
 import { asVariable, formatStack, parseProject } from "./escapes.ts";
 
 const TEXT = fc.string({ unit: fc.constantFrom(...'${}"\\- .a\n\u0085'.split("")), maxLength: 12 });
 
-it("any text passes Compose, the CLI's variables and a task's templates", () => {
+it("any text passes Compose, the CLI's variables and a task's templates", async () => {
   const property = fc.property(TEXT, (text) => {
     const printed = JSON.stringify({ [text]: text }).replaceAll("$", () => "$$");
     assert.deepEqual(parseProject(printed), { [text]: text });
@@ -17,7 +17,7 @@ it("any text passes Compose, the CLI's variables and a task's templates", () => 
     assert.notEqual(value, "");
     assert.equal(fillIn(value.replaceAll("$$", "$"), { type: "none", fields: {} }), text);
   });
-  fc.assert(property, { numRuns: 500 });
+  await fc.assert(property, { numRuns: 500 });
 });
 
 it("output that is not escaped or not JSON is refused, and not quoted", () => {

@@ -16,8 +16,7 @@ export interface OwnMount {
 }
 
 export type Role =
-  | { readonly kind: "files" | "volume" }
-  | { readonly kind: "refused"; readonly reason: string };
+  { readonly kind: "files" | "volume" } | { readonly kind: "refused"; readonly reason: string };
 
 const OF_SERVERS = "write an absolute path of the servers";
 

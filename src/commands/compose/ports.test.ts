@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Json } from "../../base/data/decode.ts";
 import { isWithin } from "../../base/net/ip-address.ts";
 import { EVERY_ADDRESS } from "../../shared/cluster/labels/address-values.ts";
@@ -62,7 +62,7 @@ it("two services cannot share a number at different addresses", () => {
   ]);
 });
 
-it("no port is open wider than in the file, and a narrower one is listed", () => {
+it("no port is open wider than in the file, and a narrower one is listed", async () => {
   const HOST = ["127.0.0.1", "192.0.2.1", "::1", "fd00::1"];
   const entry = fc.record({
     target: fc.constantFrom(80, 81),
@@ -95,5 +95,5 @@ it("no port is open wider than in the file, and a narrower one is listed", () =>
     assert.deepEqual(new Set(open).difference(new Set(asked)), new Set());
     if (lost.length === 0) assert.deepEqual(new Set(open), new Set(asked));
   });
-  fc.assert(property, { numRuns: 500 });
+  await fc.assert(property, { numRuns: 500 });
 });

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { defined } from "../../base/data/defined.ts";
 import { createLogger } from "../../base/logger.ts";
 import { eventually } from "../testing/loopback-cluster.ts";
@@ -259,7 +259,7 @@ for (const { path } of WRITING) {
   test(`POST ${path} takes or refuses whatever comes`, async () => {
     await tidy();
     await fc.assert(
-      fc.asyncProperty(request, async (sent) => void (await send(path, sent))),
+      fc.property(request, async (sent) => void (await send(path, sent))),
       { numRuns: 80 },
     );
   });

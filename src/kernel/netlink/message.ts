@@ -103,7 +103,7 @@ export interface Message {
 
 /** The complete messages in the buffer. */
 export function* messagesIn(bytes: Buffer): Generator<Message> {
-  for (let at = 0; at + HEADER_BYTES <= bytes.length; ) {
+  for (let at = 0; at + HEADER_BYTES <= bytes.length;) {
     const end = at + readU32(bytes, at);
     if (end < at + HEADER_BYTES || end > bytes.length) return;
     const type = readU16(bytes, at + 4);
@@ -147,7 +147,7 @@ export function acknowledgementOf(answer: Buffer, sequence: number): Acknowledge
 /** The value of the first attribute of this type. Without a generator, because it is called for each field of a list. */
 export function find(bytes: Buffer, within: Span | undefined, type: number): Span | undefined {
   if (within === undefined) return undefined;
-  for (let at = within.at; at + ATTRIBUTE_HEADER_BYTES <= within.end; ) {
+  for (let at = within.at; at + ATTRIBUTE_HEADER_BYTES <= within.end;) {
     const end = at + readU16(bytes, at);
     if (end < at + ATTRIBUTE_HEADER_BYTES || end > within.end) return undefined;
     if ((readU16(bytes, at + 2) & TYPE_MASK) === type) {
@@ -164,7 +164,7 @@ export function* attributesIn(
   within: Span | undefined,
 ): Generator<{ readonly type: number; readonly value: Span }> {
   if (within === undefined) return;
-  for (let at = within.at; at + ATTRIBUTE_HEADER_BYTES <= within.end; ) {
+  for (let at = within.at; at + ATTRIBUTE_HEADER_BYTES <= within.end;) {
     const end = at + readU16(bytes, at);
     if (end < at + ATTRIBUTE_HEADER_BYTES || end > within.end) return;
     const type = readU16(bytes, at + 2) & TYPE_MASK;

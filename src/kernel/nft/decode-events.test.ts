@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { attribute, networkU32, request } from "../netlink/message.ts";
 import { type NftEvent, nftEventsIn } from "./decode-events.ts";
 
@@ -68,9 +68,9 @@ describe("the events of nftables", () => {
     }
   });
 
-  it("survive any damage to the bytes of the message before them", () => {
+  it("survive any damage to the bytes of the message before them", async () => {
     const damage = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 6 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(...KNOWN), damage, ([whole], changes) => {
         const bytes = Buffer.from(whole);
         for (const [at, value] of changes) bytes[at % bytes.length] = value;

@@ -109,7 +109,7 @@ function* elementsIn(part: Buffer): Generator<Span> {
     if (isLast) return;
     const attributes = { at: body.at + GENERIC_BYTES, end: body.end };
     const list = find(part, attributes, NFTA_SET_ELEM_LIST_ELEMENTS);
-    for (let left = list; left !== undefined; ) {
+    for (let left = list; left !== undefined;) {
       const element = find(part, left, NFTA_LIST_ELEM);
       if (element === undefined) break;
       yield element;

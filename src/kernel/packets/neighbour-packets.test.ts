@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   advertisement,
   arpAnnouncement,
@@ -22,9 +22,9 @@ test("an announcement is a sighting of its address, and a probe is none", () => 
   assert.equal(solicitedNodes(address6), "ff02::1:ff02:0003");
 });
 
-test("any packet gives a whole sighting or none", () => {
+test("any packet gives a whole sighting or none", async () => {
   const starts = [arpProbe(mac, "10.0.0.1"), advertisement(mac, "fd00::1")];
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(...starts), fc.nat(32), fc.uint8Array(), (start, length, rest) => {
       const packet = Buffer.concat([start.subarray(0, length), rest]);
       const found = [sightingInARP(packet), sightingInICMPv6(packet)];

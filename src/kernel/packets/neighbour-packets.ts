@@ -70,7 +70,7 @@ export function solicitedNodes(address: string): string {
 /** The target of an advertisement. The answer to a multicast solicitation always has its MAC address. */
 export function sightingInICMPv6(message: Buffer): Sighting | undefined {
   if (message[0] !== ADVERTISEMENT) return undefined;
-  for (let at = OPTIONS_AT; at + OPTION_BYTES <= message.length; ) {
+  for (let at = OPTIONS_AT; at + OPTION_BYTES <= message.length;) {
     if (message[at] === TARGET_MAC_OPTION) {
       return sighting(message.subarray(8, OPTIONS_AT), message.subarray(at + 2, at + OPTION_BYTES));
     }

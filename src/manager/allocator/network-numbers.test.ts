@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { overlaps, parseCidr } from "../../shared/cluster/networks/cidr.ts";
 import type { Network, Node } from "../../shared/cluster/objects.ts";
 import {
@@ -135,7 +135,7 @@ test("two networks never have the same VXLAN number", async () => {
 test("allocated networks never share a number or an address", async () => {
   const steps = fc.array(fc.record({ make: fc.boolean(), pick: fc.nat(100) }), { maxLength: 40 });
   await fc.assert(
-    fc.asyncProperty(steps, async (run) => {
+    fc.property(steps, async (run) => {
       const pools = { defaultAddrPool: ["10.20.0.0/24"], subnetSize: 28 };
       const store = await storeWith([makeNetwork()], pools);
       const routes = ["10.20.0.32/27"];

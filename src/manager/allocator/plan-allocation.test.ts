@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { NetworkID } from "../../base/ids.ts";
 import type { DockerNodeState, EndpointSpec, PortConfig } from "../../shared/cluster/objects.ts";
 import { isTaskDirty } from "../../shared/cluster/tasks/task-dirty.ts";
@@ -364,7 +364,7 @@ test("no address, port or number is allocated twice, or reused at once", async (
     pick: fc.nat(1_000),
   });
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 60 }), async (steps) => {
+    fc.property(fc.array(step, { maxLength: 60 }), async (steps) => {
       const cluster = new Cluster();
       await cluster.change((tx) => {
         tx.put(

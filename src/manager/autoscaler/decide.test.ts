@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { defined } from "../../base/data/defined.ts";
 import { UPDATE_STATES } from "../../shared/cluster/objects.ts";
 import { inRange, type ScalePolicy } from "../../shared/cluster/services/scale-labels.ts";
@@ -52,9 +52,9 @@ function play({ policy, first }: { policy: ScalePolicy; first: number }, use: Us
   return numbers;
 }
 
-test("a steady load that drifts by 4% moves the replicas in one direction, to a fitting number", () => {
+test("a steady load that drifts by 4% moves the replicas in one direction, to a fitting number", async () => {
   const drifts = fc.array(between(0.96, 1.04), { minLength: 3, maxLength: 3 });
-  fc.assert(
+  await fc.assert(
     fc.property(services, between(0, 30), drifts, (service, needed, drift) => {
       const { policy } = service;
       const numbers = play(
@@ -72,8 +72,8 @@ test("a steady load that drifts by 4% moves the replicas in one direction, to a 
   );
 });
 
-test("starts of 40 s and peaks of 20 s cause no growth", () => {
-  fc.assert(
+test("starts of 40 s and peaks of 20 s cause no growth", async () => {
+  await fc.assert(
     fc.property(services, between(0, 1), between(1, 8), (service, share, burst) => {
       const numbers = play(service, ({ ageMs, survey }) =>
         ageMs <= 40_000 || survey % 10 > 7 ? burst : share * service.policy.cores,
@@ -92,8 +92,8 @@ test("the long starts of added tasks cause no further growth", () => {
   assert.deepEqual(play(service, use), [1, 2]);
 });
 
-test("missing figures change nothing, even if the known tasks are idle or carry all of the load", () => {
-  fc.assert(
+test("missing figures change nothing, even if the known tasks are idle or carry all of the load", async () => {
+  await fc.assert(
     fc.property(services, between(0, 1), fc.nat(28), (service, share, gap) => {
       const numbers = play(service, ({ survey, slot, replicas }) => {
         if (slot === 0 && survey % (gap + 1) === 0) return undefined;

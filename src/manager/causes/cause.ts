@@ -52,14 +52,7 @@ export type Severity = "failing" | "warning";
  * job, a `scheduled` one waits for its next run, and a `stopped` one has 0 replicas, or is global and meant for no node.
  */
 export type Condition =
-  | Severity
-  | "starting"
-  | "updating"
-  | "healthy"
-  | "complete"
-  | "scheduled"
-  | "stopped"
-  | "held";
+  Severity | "starting" | "updating" | "healthy" | "complete" | "scheduled" | "stopped" | "held";
 
 /** How far a service's last deploy is. `deployStateOf` has the rules. */
 export type DeployState = "pending" | "done" | "failed";

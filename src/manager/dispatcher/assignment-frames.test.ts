@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fromBinary, toBinary } from "@bufbuild/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Secret } from "../../shared/cluster/objects.ts";
 import { makeTask, makeTaskSpec } from "../../shared/cluster/testing/factories.ts";
 import { AssignmentsSchema } from "../../shared/protocol/gen/weft_pb.ts";
@@ -28,8 +28,8 @@ const sent: fc.Arbitrary<SentAssignments> = fc.record({
   templates: fc.constant(TEMPLATES),
 });
 
-test("a node that received each change has the complete assignment", () => {
-  fc.assert(
+test("a node that received each change has the complete assignment", async () => {
+  await fc.assert(
     fc.property(fc.array(sent, { minLength: 1, maxLength: 6 }), (sets) => {
       const inbox = new AssignmentsInbox();
       let sequence = 0;

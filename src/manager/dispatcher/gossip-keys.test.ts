@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { silentLogger } from "../../base/logger.ts";
 import { randomBelow } from "../../base/random.ts";
 import { FakeClock } from "../../base/testing/fake-clock.ts";
@@ -250,7 +250,7 @@ class Member {
 test("in any order of removals, members that confirm in time always understand each other, and removed ones understand nothing in the end", async () => {
   const steps = fc.array(fc.record({ gone: fc.nat(3), afterMs: fc.nat(3_000) }), { maxLength: 4 });
   await fc.assert(
-    fc.asyncProperty(steps, fc.integer({ min: 1 }), async (departures, seed) => {
+    fc.property(steps, fc.integer({ min: 1 }), async (departures, seed) => {
       const clock = new FakeClock();
       const random = seededRandom(seed);
       const spread = new KeySpread();

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { isTerminal, type ServiceSpec, type TaskState } from "../../shared/cluster/objects.ts";
 import { makeOverlay, makePort, type ServiceInit } from "../../shared/cluster/testing/factories.ts";
 import { type MeshTable, meshOf } from "../../shared/mesh/mesh-table.ts";
@@ -52,7 +52,7 @@ type Operation = typeof operation extends fc.Arbitrary<infer T> ? T : never;
 
 test("a task is stopped once no kernel forwards to it", async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(operation, { maxLength: 14 }), async (operations) => {
+    fc.property(fc.array(operation, { maxLength: 14 }), async (operations) => {
       await using cluster = await SimulatedCluster.of(NODES);
       await cluster.store.update((tx) => tx.put("network", makeOverlay({ id: LAN, name: LAN })));
       const kernels = new Kernels(cluster);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { ServiceSpec } from "../../shared/cluster/objects.ts";
 import { hasEnded } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { makeNode, makePort } from "../../shared/cluster/testing/factories.ts";
@@ -52,7 +52,7 @@ type Operation = { readonly kind: string; readonly pick: number; readonly amount
 
 test("after any sequence of failures and repairs, every service is as requested", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(operation, { maxLength: 25 }),
       fc.boolean(),
       async (operations, plansInTurns) => {

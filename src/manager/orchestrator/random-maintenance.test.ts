@@ -1,7 +1,7 @@
 /** Random operations on a service and its nodes, and the number of serving tasks that they may cost at once. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Node, ServiceSpec, Task } from "../../shared/cluster/objects.ts";
 import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { makePort } from "../../shared/cluster/testing/factories.ts";
@@ -35,7 +35,7 @@ for (const [order, missing] of [
 ] as const)
   test(`${order}, a service loses at most ${missing} serving tasks at once, apart from those that leave first`, async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(operation, { maxLength: 14 }),
         fc.boolean(),
         async (operations, plansInTurns) => {

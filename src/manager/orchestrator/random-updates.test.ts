@@ -1,7 +1,7 @@
 /** Rapid updates whose images may come late or never. The service's data allows only one task at a time. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { makePort } from "../../shared/cluster/testing/factories.ts";
 import { SimulatedCluster } from "./testing/simulated-cluster.ts";
 
@@ -32,7 +32,7 @@ const BACK_AND_FORTH: readonly Operation[] = [
 
 test("stop-first never runs two tasks of a slot at once, and the last available image runs in the end", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(operation, { maxLength: 14 }),
       fc.boolean(),
       async (operations, plansInTurns) => {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { atOnce } from "../../base/in-parts.ts";
 import type { Move, Node, Task } from "../../shared/cluster/objects.ts";
 import {
@@ -148,7 +148,7 @@ test("only chosen nodes get tasks", () => {
   assert.equal(moves.map(({ to }) => to).join(), "n3,n3");
 });
 
-test("every move of a plan is accepted in its turn, and a second plan is empty", () => {
+test("every move of a plan is accepted in its turn, and a second plan is empty", async () => {
   const node = fc
     .record({ zone: fc.constantFrom("a", "b", "c"), size: fc.constantFrom(4, 64) })
     .map(({ zone, size }) => ({
@@ -161,7 +161,7 @@ test("every move of a plan is accepted in its turn, and a second plan is empty",
   });
   const service = fc.tuple(fc.record({ task }), fc.array(fc.nat(5), { maxLength: 3 }));
   const nodes = fc.array(node, { minLength: 3, maxLength: 6 });
-  fc.assert(
+  await fc.assert(
     fc.property(nodes, fc.array(service, { maxLength: 8 }), (inits, services) => {
       const before = clusterOf(inits, services);
       assert.deepEqual(planOf(after(before, planOf(before).moves)).moves, []);

@@ -65,7 +65,7 @@ class Planner {
     }
     const free = candidates.filter(({ whyStays }) => whyStays === undefined);
     // A move can make room for another one.
-    for (let before = -1; before < this.#moves.length; ) {
+    for (let before = -1; before < this.#moves.length;) {
       before = this.#moves.length;
       for (const candidate of free) while (yield* this.#spreadOnce(candidate));
       yield* this.#evenOutNodes(free);

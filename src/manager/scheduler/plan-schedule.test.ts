@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { NetworkID, NodeID } from "../../base/ids.ts";
 import { processorTime } from "../../base/testing/processor-time.ts";
 import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
@@ -253,7 +253,7 @@ test("constraints, reservations, limits and host ports are always respected", as
     maxReplicas: fc.integer({ min: 0, max: 2 }),
   });
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(node, { maxLength: 6 }),
       fc.array(need, { maxLength: 12 }),
       async (nodes, needs) => {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { PersistentMap } from "./persistent-map.ts";
 
 const operation = fc.record({
@@ -9,8 +9,8 @@ const operation = fc.record({
   value: fc.nat(),
 });
 
-test("behaves like a Map for any sequence of changes", () => {
-  fc.assert(
+test("behaves like a Map for any sequence of changes", async () => {
+  await fc.assert(
     fc.property(fc.array(operation, { maxLength: 600 }), (operations) => {
       const model = new Map<string, number>();
       let map = PersistentMap.empty<number>();
@@ -27,8 +27,8 @@ test("behaves like a Map for any sequence of changes", () => {
   );
 });
 
-test("the changes since an older version lead to the newer one", () => {
-  fc.assert(
+test("the changes since an older version lead to the newer one", async () => {
+  await fc.assert(
     fc.property(
       fc.array(operation, { maxLength: 400 }),
       fc.array(operation, { maxLength: 400 }),

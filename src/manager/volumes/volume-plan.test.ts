@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { NodeID } from "../../base/ids.ts";
 import type { PublishState, PublishStatus } from "../../shared/cluster/objects.ts";
 import { makeVolume } from "../../shared/cluster/testing/factories.ts";
@@ -57,11 +57,11 @@ test("a volume is taken from a lost node when another one needs it", () => {
   assert.deepEqual(taken, { n1: "pending-controller-unpublish" });
 });
 
-test("a volume for one node is never available to two", () => {
+test("a volume for one node is never available to two", async () => {
   const use = fc.record({ isNeeded: fc.boolean(), isMounted: fc.boolean(), isLost: fc.boolean() });
   const uses = fc.dictionary(fc.constantFrom("n1", "n2", "n3"), use);
   const steps = fc.array(uses, { maxLength: 8 });
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (rounds) => {
       let status: Readonly<Record<string, PublishState>> = {};
       for (const round of rounds) {

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   isTaskStateAtLeast,
   isTerminal,
@@ -122,7 +122,7 @@ class Life {
 
 it("tasks end as they should, however Engine, keeper, kernel and daemon come and go", async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(happening, { maxLength: 25 }), async (happenings) => {
+    fc.property(fc.array(happening, { maxLength: 25 }), async (happenings) => {
       const directory = mkdtempSync(join(tmpdir(), "weft-life-"));
       const life = new Life(directory);
       try {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { FLOATING_ADDRESSES_MAX } from "../../shared/cluster/labels/floating-values.ts";
 import { EndpointBook } from "../gossip/endpoint-book.ts";
 import { decodeClaims, encodeClaims, type NodeClaims } from "./claims.ts";
@@ -42,10 +42,10 @@ test("the reason of an obstacle arrives as one short line", () => {
   assert.equal(decodeClaims(bytes)?.obstacles.get("10.0.0.1")?.reason, `a ${"b".repeat(158)}`);
 });
 
-test("damaged claims are ignored or valid", () => {
+test("damaged claims are ignored or valid", async () => {
   const bytes = encodeClaims(CLAIMS);
   const change = fc.tuple(fc.nat(bytes.length - 1), fc.nat(255));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(change, { maxLength: 3 }), (changes) => {
       const damaged = Buffer.from(bytes);
       for (const [at, value] of changes) damaged[at] = value;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { processorTime } from "../../base/testing/processor-time.ts";
 import { EMPTY_QUEUE, enqueue, hasBroadcast, isEmpty, takeBroadcasts } from "./broadcast-queue.ts";
 import type { Message } from "./messages.ts";
@@ -12,9 +12,9 @@ const about = (node: string, incarnation: number): Message => ({
   from: "n0",
 });
 
-test("the newest announcement of each subject is sent, each as often as allowed", () => {
+test("the newest announcement of each subject is sent, each as often as allowed", async () => {
   const anyNode = fc.constantFrom("a", "b", "c", "d");
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.option(anyNode), { maxLength: 40 }), (steps) => {
       let queue = EMPTY_QUEUE;
       const left = new Map<string, { incarnation: number; times: number }>();

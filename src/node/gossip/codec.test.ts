@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { createCipheriv } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { GOSSIP_KEYS_MAX } from "../../shared/mesh/gossip-limits.ts";
 import { DecryptionError, Keyring } from "./keyring.ts";
 import { lzwCompress } from "./lzw.ts";
@@ -116,8 +116,8 @@ const keyring = fc.option(
   { nil: undefined },
 );
 
-test("a packet's messages survive every combination of layers", () => {
-  fc.assert(
+test("a packet's messages survive every combination of layers", async () => {
+  await fc.assert(
     fc.property(
       fc.array(message, { minLength: 1, maxLength: 20 }),
       keyring,
@@ -131,9 +131,9 @@ test("a packet's messages survive every combination of layers", () => {
   );
 });
 
-test("a message on a stream is decoded from pieces of any size", () => {
+test("a message on a stream is decoded from pieces of any size", async () => {
   const piece = fc.integer({ min: 1, max: 400 });
-  fc.assert(
+  await fc.assert(
     fc.property(pushPull, keyring, piece, (exchange, ring, size) => {
       const encoded = encodeStream(exchange, ring);
       const decoder = new StreamDecoder(ring);
@@ -173,7 +173,7 @@ test("an uncompressed push/pull is decoded member by member", () => {
   assert.equal(last.user.toString(), "hi");
 });
 
-test("random, truncated and changed bytes decode to messages or a DecodeError", () => {
+test("random, truncated and changed bytes decode to messages or a DecodeError", async () => {
   const guarded = (read: () => unknown) => {
     try {
       read();
@@ -182,7 +182,7 @@ test("random, truncated and changed bytes decode to messages or a DecodeError", 
     }
   };
   const changed = record({ at: fc.nat(400), to: fc.nat(255), cut: fc.nat(400) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(recorded.length - 1), changed, (index, { at, to, cut }) => {
       const sample = Buffer.from(recorded[index]?.hex ?? "", "hex");
       sample[at % sample.length] = to;
@@ -192,7 +192,7 @@ test("random, truncated and changed bytes decode to messages or a DecodeError", 
     { numRuns: 2_000 },
   );
   const ring = new Keyring(Buffer.alloc(16));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 400 }), (random) => {
       guarded(() => decodePacket(Buffer.from(random), undefined));
       guarded(() => decodePacket(Buffer.from(random), ring));

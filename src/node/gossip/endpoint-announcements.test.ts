@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { PortProtocol } from "../../shared/cluster/objects/ports.ts";
 import {
   ANNOUNCED_STATES,
@@ -73,13 +73,13 @@ const merged = (all: readonly EndpointAnnouncement[]) =>
   all.reduce<AnnouncementTable>((table, each) => mergeAnnouncement(table, each), new Map());
 const sorted = (table: AnnouncementTable) => [...table].sort(([a], [b]) => (a < b ? -1 : 1));
 
-test("order, repetition and grouping of announcements make no difference", () => {
+test("order, repetition and grouping of announcements make no difference", async () => {
   const shuffled = fc
     .array(announcement, { maxLength: 12 })
     .chain((all) =>
       fc.tuple(fc.constant(all), fc.shuffledSubarray([...all, ...all], { minLength: 0 })),
     );
-  fc.assert(
+  await fc.assert(
     fc.property(shuffled, ([all, some]) => {
       assert.deepEqual(sorted(merged([...some, ...all])), sorted(merged(all)));
       assert.deepEqual(sorted(merged([...all, ...some])), sorted(merged(all.toReversed())));
@@ -87,13 +87,13 @@ test("order, repetition and grouping of announcements make no difference", () =>
   );
 });
 
-test("announcements survive encoding, and other bytes are a DecodeError", () => {
-  fc.assert(
+test("announcements survive encoding, and other bytes are a DecodeError", async () => {
+  await fc.assert(
     fc.property(fc.array(announcement), (all) => {
       assert.deepEqual(decodeAnnouncements(Buffer.concat(all.map(encodeAnnouncement))), all);
     }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 100 }), (bytes) => {
       try {
         decodeAnnouncements(Buffer.from(bytes));
@@ -233,13 +233,13 @@ test("announcements of nodes that the managers do not list are refused, and earl
   assert.deepEqual(gone(b, "a"), []);
 });
 
-test("books that exchange their whole state agree in the end, whatever was lost before", () => {
+test("books that exchange their whole state agree in the end, whatever was lost before", async () => {
   const step = fc.record({
     who: fc.nat(2),
     tasks: fc.subarray(["t1", "t2", "t3"]),
     lost: fc.subarray([0, 1, 2]),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 20 }), (steps) => {
       const names = ["a", "b", "c"];
       const books = names.map((name, index) => new EndpointBook(name, index));

@@ -1,15 +1,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { lzwCompress, lzwDecompress } from "./lzw.ts";
 import { DecodeError } from "./msgpack.ts";
 
 const LENGTH_MAX = 1 << 20;
 
-test("compressed data is restored, with all code widths and several tables", () => {
+test("compressed data is restored, with all code widths and several tables", async () => {
   const few = fc.array(fc.integer({ min: 0, max: 3 }), { maxLength: 30_000, size: "max" });
   const any = fc.uint8Array({ maxLength: 12_000, size: "max" });
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.oneof(
         few.map((list) => Uint8Array.from(list)),
@@ -31,8 +31,8 @@ test("a decompression bomb stops at the limit", () => {
   assert.throws(() => lzwDecompress(bomb, 65_536), /more than 65536 bytes/);
 });
 
-test("any bytes decode to data or a DecodeError", () => {
-  fc.assert(
+test("any bytes decode to data or a DecodeError", async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
       try {
         lzwDecompress(bytes, 65_536);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DecodeError, type Packed, PackedReader, pack, packFields, ShortInput } from "./msgpack.ts";
 
 const packed = fc.letrec<{ value: Packed }>((tie) => ({
@@ -30,8 +30,8 @@ const plain = (value: Packed): unknown => {
   return Array.isArray(value) ? value.map(plain) : value;
 };
 
-test("packed values are restored", () => {
-  fc.assert(
+test("packed values are restored", async () => {
+  await fc.assert(
     fc.property(packed.value, (value) => {
       assert.deepEqual(plain(new PackedReader(pack(value)).value()), plain(value));
     }),
@@ -72,8 +72,8 @@ test("nesting is limited, and unknown type bytes are refused", () => {
   assert.throws(() => new PackedReader(Buffer.of(0xc1)).value(), DecodeError);
 });
 
-test("any bytes decode to a value or a DecodeError", () => {
-  fc.assert(
+test("any bytes decode to a value or a DecodeError", async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
       try {
         new PackedReader(bytes).value();

@@ -4,13 +4,7 @@
  * input's length: a count is not trusted before its elements have arrived.
  */
 export type Packed =
-  | null
-  | boolean
-  | number
-  | bigint
-  | Uint8Array
-  | readonly Packed[]
-  | ReadonlyMap<string, Packed>;
+  null | boolean | number | bigint | Uint8Array | readonly Packed[] | ReadonlyMap<string, Packed>;
 
 /** Invalid bytes. Callers that read from the network count it and continue. */
 export class DecodeError extends Error {

@@ -46,7 +46,7 @@ function crash(size: number, random: Random) {
   );
   const arrivals = introductions(nodes);
   let pings = 0;
-  for (let now = 0; now < crashAt + 10_000; ) {
+  for (let now = 0; now < crashAt + 10_000;) {
     const ticks = [...states].map(
       ([to, state]): Arrival => ({ at: nextDeadline(state, now), to, event: { kind: "tick" } }),
     );

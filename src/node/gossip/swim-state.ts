@@ -101,13 +101,7 @@ export type SwimEvent =
   | { readonly kind: "broadcast"; readonly key: string; readonly payload: Buffer };
 
 export type MemberChange =
-  | "joined"
-  | "updated"
-  | "suspected"
-  | "recovered"
-  | "failed"
-  | "left"
-  | "forgotten";
+  "joined" | "updated" | "suspected" | "recovered" | "failed" | "left" | "forgotten";
 
 export type SwimEffect =
   | {

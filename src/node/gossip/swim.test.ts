@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { seededRandom } from "../../base/testing/seeded-random.ts";
 import type { Address } from "./address.ts";
 import { EMPTY_QUEUE } from "./broadcast-queue.ts";
@@ -122,7 +122,7 @@ test("an answer by any path ends the probe", () => {
 /** Lets time pass. The others answer all pings. Returns the number of pings. */
 function pingsWithin(member: Member, ms: number): number {
   const before = member.sent("ping").length;
-  for (const until = member.now + ms; member.now < until; ) {
+  for (const until = member.now + ms; member.now < until;) {
     member.pass(10);
     const { probe } = member.state;
     if (probe !== undefined) member.hear(probe.node, { kind: "ack", sequence: probe.sequence });
@@ -332,7 +332,7 @@ test("the number of members is limited", () => {
   assert.equal(effects.filter(({ kind }) => kind === "refused").length, 6);
 });
 
-test("for any events, a step changes no earlier state, and a member sees itself alive", () => {
+test("for any events, a step changes no earlier state, and a member sees itself alive", async () => {
   const name = fc.constantFrom("n1", "n2", "n3", "n4");
   const incarnation = fc.constantFrom(0, 1, 2, 3, 0xffff_ffff);
   const view = fc.tuple(name, incarnation).map(([node, number]) => describe(node, number));
@@ -359,7 +359,7 @@ test("for any events, a step changes no earlier state, and a member sees itself 
       members: views.map(([each, state]) => ({ ...each, state })),
     })),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(event, fc.nat(400)), { maxLength: 40 }), (events) => {
       const member = new Member();
       for (const [each, passed] of events) {

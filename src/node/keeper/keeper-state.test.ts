@@ -3,7 +3,7 @@ import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { silentLogger } from "../../base/logger.ts";
 import {
   decodePorts,
@@ -46,8 +46,8 @@ const anyState: fc.Arbitrary<KeeperState> = fc
     ports: decodePorts({ ports }),
   }));
 
-test("a saved state is restored", () => {
-  fc.assert(
+test("a saved state is restored", async () => {
+  await fc.assert(
     fc.property(anyState, (state) => {
       assert.deepEqual(decodeState(encodeState(state).join(), FILE, notSkipped), state);
     }),

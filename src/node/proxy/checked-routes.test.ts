@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { addressOfBytes, isWithin } from "../../base/net/ip-address.ts";
 import { networkKeys } from "./checked-routes.ts";
 
-test("a network's keys are prefixes of its own addresses only", () => {
+test("a network's keys are prefixes of its own addresses only", async () => {
   const cases = fc.constantFrom(4, 16).chain((size) =>
     fc.record({
       // Without a byte 0 the address is not IPv4-mapped.
@@ -13,7 +13,7 @@ test("a network's keys are prefixes of its own addresses only", () => {
       flipped: fc.nat(size * 8 - 1),
     }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(cases, ({ bytes, length, flipped }) => {
       const network = `${addressOfBytes(bytes)}/${length}`;
       const client = Buffer.from(bytes);

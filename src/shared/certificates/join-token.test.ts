@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   formatJoinToken,
   isSameToken,
@@ -23,10 +23,10 @@ test("a token from Docker Engine 20.10 is parsed correctly", () => {
   assert.deepEqual(parseJoinToken(token), { digest, secret: "1awxwuwd3z9j1z3puu7rcgdbx" });
 });
 
-test("a formatted token is parsed to the same values", () => {
+test("a formatted token is parsed to the same values", async () => {
   const hex = fc.uint8Array({ minLength: 32, maxLength: 32 });
   const secret = fc.stringMatching(/^[0-9a-z]{25}$/);
-  fc.assert(
+  await fc.assert(
     fc.property(hex, secret, (bytes, secret) => {
       const token = { digest: Buffer.from(bytes).toString("hex"), secret };
       assert.deepEqual(parseJoinToken(formatJoinToken(token)), token);
@@ -34,7 +34,7 @@ test("a formatted token is parsed to the same values", () => {
   );
 });
 
-test("other texts are refused", () => {
+test("other texts are refused", async () => {
   const good = newJoinToken("root");
   const [, , digest, secret] = good.split("-");
   const bad = [
@@ -50,7 +50,7 @@ test("other texts are refused", () => {
   ];
   for (const text of bad)
     assert.throws(() => parseJoinToken(text), { message: "invalid join token" });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string(), (text) => {
       assert.throws(() => parseJoinToken(text), { message: "invalid join token" });
     }),

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { createPrivateKey, generateKeyPairSync } from "node:crypto";
 import { test } from "node:test";
 import { createSecureContext } from "node:tls";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DAY_MS, TestAuthority } from "../../manager/acme/testing/test-authority.ts";
 import { isValidFor, namesIn, readServerCertificate } from "./server-certificate.ts";
 
@@ -23,10 +23,10 @@ function read(text: string) {
   return found;
 }
 
-test("files in any order give the certificate, its chain and its key", () => {
+test("files in any order give the certificate, its chain and its key", async () => {
   const parts = [leaf, intermediate, intermediate, root, key, other.leaf];
   const orders = fc.shuffledSubarray(parts, { minLength: parts.length });
-  fc.assert(
+  await fc.assert(
     fc.property(orders, (order) => assert.equal(read(order.join("")).pem, pem)),
     { numRuns: 20 },
   );
@@ -86,10 +86,10 @@ test("a certificate is valid for its names as browsers see them", () => {
   assert.deepEqual(namesIn(found), hosts);
 });
 
-test("no damage of a file throws", () => {
+test("no damage of a file throws", async () => {
   const at = fc.nat(pem.length);
   const added = fc.oneof(fc.string(), fc.constantFrom("-----BEGIN ", "-----END ", "-----"));
-  fc.assert(
+  await fc.assert(
     fc.property(at, at, added, (from, to, text) => {
       const found = readServerCertificate(pem.slice(0, from) + text + pem.slice(to));
       if (typeof found !== "string") assert.match(found.pem, /^[\w\n +/=-]+$/);

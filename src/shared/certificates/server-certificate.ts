@@ -125,7 +125,7 @@ function assembled(
 function chainOf(leaf: X509Certificate, all: readonly X509Certificate[]): X509Certificate[] {
   const left = new Map(all.filter(isNoRoot).map((each) => [each.fingerprint256, each]));
   const chain: X509Certificate[] = [];
-  for (let last: X509Certificate | undefined = leaf; last !== undefined; ) {
+  for (let last: X509Certificate | undefined = leaf; last !== undefined;) {
     const issued: X509Certificate = last;
     chain.push(issued);
     left.delete(issued.fingerprint256);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import * as engine from "./engine-objects.ts";
 import * as swarm from "./swarm-objects.ts";
 
@@ -16,14 +16,14 @@ function jsonLike(decoded: unknown): fc.Arbitrary<unknown> {
   return fc.oneof(any, { arbitrary: fc.record(Object.fromEntries(fields)), weight: 4 });
 }
 
-test("any JSON value decodes, and stays as it is", () => {
+test("any JSON value decodes, and stays as it is", async () => {
   for (const decode of DECODERS) {
     const property = fc.property(jsonLike(decode([{}])), (value) => {
       const before = JSON.stringify(value);
       decode(value);
       assert.equal(JSON.stringify(value), before);
     });
-    fc.assert(property, { seed: 1, numRuns: 50 });
+    await fc.assert(property, { seed: 1, numRuns: 50 });
   }
 });
 

@@ -27,8 +27,7 @@ export interface GossipMemberReport {
 
 /** Found by the gossip or by the tunnel's watch. */
 export type ObservedProblem =
-  | GossipProblem
-  | { readonly kind: TunnelProblem; readonly host: string };
+  GossipProblem | { readonly kind: TunnelProblem; readonly host: string };
 
 export interface GossipProblem {
   readonly kind: GossipProblemKind;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { applyDelta, diffKeyed, isEmptyDelta } from "./keyed-delta.ts";
 
 interface Entry {
@@ -12,8 +12,8 @@ const keyed = fc
   .map((entries) => new Map(Object.entries(entries).map(([key, value]) => [key, { key, value }])));
 const isSame = (a: Entry, b: Entry) => a.value === b.value;
 
-test("the difference of two sets turns one into the other, and is empty for equal sets", () => {
-  fc.assert(
+test("the difference of two sets turns one into the other, and is empty for equal sets", async () => {
+  await fc.assert(
     fc.property(keyed, keyed, (before, after) => {
       const delta = diffKeyed<Entry>(before, after, isSame);
       assert.deepEqual(

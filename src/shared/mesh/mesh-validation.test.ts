@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   ingressOf,
   type Mesh,
@@ -232,7 +232,7 @@ describe("validation of the mesh", () => {
     assert.deepEqual([ingressOf(again.mesh).services[0]?.ports, again.mesh.nodes], [[], []]);
   });
 
-  it("contains only addresses, networks and numbers, whatever was received", () => {
+  it("contains only addresses, networks and numbers, whatever was received", async () => {
     const anyText = fc.oneof(fc.string(), fc.ipV4(), fc.ipV6(), fc.constant("10.0.0.0/24"));
     const anyNumber = fc.oneof(fc.integer(), fc.double(), fc.integer({ min: 1, max: 100 }));
     const services = fc.array(
@@ -257,7 +257,7 @@ describe("validation of the mesh", () => {
         ),
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(services, (received) => {
         const { mesh } = validate(withIngress(GOOD, { services: received }));
         for (const { ports, endpoints } of ingressOf(mesh).services) {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { Duplex } from "node:stream";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { NotFoundError, UnavailableError } from "../../base/errors.ts";
 import { PAYLOAD_BYTES_MAX } from "./relay-frames.ts";
 import { RelayStream } from "./relay-stream.ts";
@@ -42,19 +42,14 @@ async function answerIn(wire: Uint8Array, pieceBytes = wire.length): Promise<Buf
 test("an answer arrives whole in pieces of any size, and one that is cut at any byte fails", async () => {
   const chunks = fc.array(fc.uint8Array({ maxLength: 40 }), { maxLength: 5 });
   await fc.assert(
-    fc.asyncProperty(
-      chunks,
-      fc.integer({ min: 1, max: 50 }),
-      fc.nat(),
-      async (data, piece, cut) => {
-        const wire = await wireOf((stream) => {
-          for (const chunk of data) stream.write(chunk);
-          stream.end();
-        });
-        assert.deepEqual(await answerIn(wire, piece), Buffer.concat(data));
-        await assert.rejects(answerIn(wire.subarray(0, cut % wire.length), piece), /lost/);
-      },
-    ),
+    fc.property(chunks, fc.integer({ min: 1, max: 50 }), fc.nat(), async (data, piece, cut) => {
+      const wire = await wireOf((stream) => {
+        for (const chunk of data) stream.write(chunk);
+        stream.end();
+      });
+      assert.deepEqual(await answerIn(wire, piece), Buffer.concat(data));
+      await assert.rejects(answerIn(wire.subarray(0, cut % wire.length), piece), /lost/);
+    }),
   );
 });
 
@@ -81,7 +76,7 @@ test("an invalid frame cuts a connection at once", async () => {
 
 test("any bytes give an answer or an error of Weft", async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(fc.constantFrom(0, 0, 0, 1, 2, 3, 4, 255)), async (bytes) => {
+    fc.property(fc.array(fc.constantFrom(0, 0, 0, 1, 2, 3, 4, 255)), async (bytes) => {
       await answerIn(Uint8Array.from(bytes), 3).catch((error: Error) => {
         assert.match(error.constructor.name, /^(Unavailable|System)Error$/);
       });

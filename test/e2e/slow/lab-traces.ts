@@ -43,7 +43,7 @@ function allProcesses(): string[] {
 /** A process and its parents. Containers have their own PID namespace and are found through them. */
 function ancestorsOf(pid: string): string[] {
   const found: string[] = [];
-  for (let at = pid; at !== "" && at !== "0"; ) {
+  for (let at = pid; at !== "" && at !== "0";) {
     found.push(at);
     at = /^PPid:\t(\d+)$/m.exec(contentOf(`/proc/${at}/status`))?.[1] ?? "";
   }

@@ -311,7 +311,7 @@ function serveTCP({ name, port }: { name: string; port: number }): Promise<void>
     serving.add(socket);
     const address = socket.remoteAddress?.replace("::ffff:", "");
     const who = `${name} ${address} ${socket.remotePort}\n`;
-    socket.on("data", (data) => void socket.write(isEcho(socket, data) ? data : who));
+    socket.on("data", (data: Buffer) => void socket.write(isEcho(socket, data) ? data : who));
   });
   return new Promise((resolve, reject) => {
     server.once("error", reject);

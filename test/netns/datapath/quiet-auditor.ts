@@ -46,7 +46,7 @@ export class QuietAuditor extends Auditor {
     if (activity.stoppedAt !== undefined)
       activity.behindMs = systemClock.monotonic() - activity.stoppedAt;
     activity.stoppedAt = undefined;
-    for (let quiet = 0; quiet < REST_POLLS; ) {
+    for (let quiet = 0; quiet < REST_POLLS;) {
       for (const fire of [...activity.due]) fire();
       const audits = activity.audits;
       await sleep(POLL_MS);

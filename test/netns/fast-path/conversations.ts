@@ -176,7 +176,7 @@ class Peer {
 
   async digestOf(bytes: number): Promise<string> {
     const hash = createHash("sha256");
-    for (let left = bytes; left > 0; ) {
+    for (let left = bytes; left > 0;) {
       const part = await this.#take(left);
       hash.update(part);
       left -= part.length;

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import type { ClientHttp2Session } from "node:http2";
 import { after, before, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { ProxyRoute } from "../../../src/node/proxy/proxy.ts";
 import { ask, askHTTP2, askRaw, http2Session } from "./clients.ts";
 import { startNginx } from "./nginx.ts";
@@ -147,7 +147,7 @@ export function spellingCases(root?: string): void {
     for (const path of [
       ...DISGUISES,
       ...HARMLESS,
-      ...fc.sample(random, { seed, numRuns: 1_500 }),
+      ...(await fc.sample(random, { seed, numRuns: 1_500 })),
     ]) {
       const answer = await askHTTP2(session, { ":authority": "shop.test", ":path": path });
       if (answer === "400") continue;

@@ -178,7 +178,7 @@ export function write(fd: number, text: string): void {
 /** Blocks until the socket has received this many bytes. */
 export function read(fd: number, length: number): string {
   const bytes = Buffer.alloc(length);
-  for (let at = 0; at < length; ) {
+  for (let at = 0; at < length;) {
     awaitInput(fd);
     const count = checkResult("receive", libc().recv(fd, bytes.subarray(at), MSG_DONTWAIT));
     if (count === 0) throw new Error("the connection has ended");

@@ -11,7 +11,7 @@ const VIEWS = 15;
 /** Runs in a namespace of its own. Prints the differences, and the sets that had elements. */
 const PROGRAM = `
 import { execFileSync } from "node:child_process";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { hasMesh } from ${moduleAt("shared/mesh/gate.ts")};
 import { desired } from ${moduleAt("node/datapath/desired/desired.ts")};
 import { anyView, makeEndpoint, makeFacts, makeService, makeView } from ${moduleAt("node/datapath/testing/datapath-views.ts")};
@@ -27,7 +27,7 @@ const filled = new Set(), differences = [], found = [];
 const isFound = () => hasMesh(execFileSync("nft", ["list", TABLE_LISTING], { encoding: "utf8" }));
 const ports = [{ protocol: "udp", publishedPort: 65535, targetPort: 53 }], endpoints = [makeEndpoint({ ipv6Ports: ["udp/53"] })];
 const sticky = makeView({ services: [makeService(53, { ports, endpoints, balance: { sticky: true } })] });
-for (const view of [sticky, ...fc.sample(anyView, { numRuns: ${VIEWS}, seed: 7 })]) {
+for (const view of [sticky, ...(await fc.sample(anyView, { numRuns: ${VIEWS}, seed: 7 }))]) {
   const table = desired(view, makeFacts(view)).ruleset.get(TABLE);
   const wanted = new Map([[TABLE, table]]);
   await commit(nft, planTransaction(new Map(), wanted));

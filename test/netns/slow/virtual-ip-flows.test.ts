@@ -102,9 +102,8 @@ describe("the clients of a virtual IP", { skip: whyNot() }, () => {
       balance: fc.constantFrom(...BALANCES),
     });
     let kept: Kept[] = [];
-    for (const [at, { states, balance }] of fc
-      .sample(anyStep, { numRuns: STEPS, seed: SEED })
-      .entries()) {
+    const steps = await fc.sample(anyStep, { numRuns: STEPS, seed: SEED });
+    for (const [at, { states, balance }] of steps.entries()) {
       const stateOf = new Map<string, string | undefined>(
         TASKS.map((task, of) => [task, states[of]]),
       );

@@ -1,5 +1,5 @@
 /** One UDP service on two hosts, its changes, and where each flow may arrive. It knows nothing of conntrack. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 export type Node = "h1" | "h2";
 export const SERVERS = { a: "h1", b: "h1", c: "h2" } as const;
@@ -68,7 +68,7 @@ export const EACH_CHANGE: readonly Step[] = [
 ];
 
 /** The usual value of each field comes most often, so that most flows have a task. */
-export function randomSteps(seed: number, count: number): readonly Step[] {
+export async function randomSteps(seed: number, count: number): Promise<readonly Step[]> {
   const state = fc.constantFrom("live", "live", "draining", "ended", "foreign");
   const tasks = fc.record({ tasks: fc.dictionary(fc.constantFrom(...NAMES), state) });
   const change = fc.oneof(
@@ -79,7 +79,8 @@ export function randomSteps(seed: number, count: number): readonly Step[] {
     fc.record({ boundTo: fc.constantFrom("all", "all", "h1", "floating") }),
     { arbitrary: fc.record({ holder: fc.constantFrom("h1", "h2") }), weight: 2 },
   );
-  return fc.sample(change, { seed, numRuns: count, unbiased: true }).map((one, at) => ({
+  const changes = await fc.sample(fc.noBias(change), { seed, numRuns: count });
+  return changes.map((one, at) => ({
     change: one,
     ...(at % 12 === 11 && { restart: at % 24 === 11 ? "with offload" : "without offload" }),
   }));

@@ -55,7 +55,7 @@ async function search(): Promise<boolean> {
     const rate = hours / ((user + system) / 1_000 / MINUTE_MS);
     return `${total.seeds} seeds from ${from}, ${total.failures} failed: ${hours.toFixed(2)} simulated hours, ${rate.toFixed(2)} in each minute of CPU time`;
   };
-  for (let reportedAt = performance.now(); goesOn(); ) {
+  for (let reportedAt = performance.now(); goesOn();) {
     const seed = from + total.seeds++;
     // After a hang or Ctrl-C, this line is the only record of the seed.
     console.log(`seed ${seed} begins`);

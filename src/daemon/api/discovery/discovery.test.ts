@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { mkdirSync, statSync } from "node:fs";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { isRecord } from "../../../base/data/decode.ts";
 import { UnavailableError } from "../../../base/errors.ts";
 import {
@@ -202,7 +202,7 @@ test("every other path is refused, however it is spelled", async () => {
   );
   const isRefused = async (detours: string[], end: string) =>
     [403, 404].includes((await discover(detours.join("") + end)).status);
-  await fc.assert(fc.asyncProperty(fc.array(detour, { maxLength: 3 }), target, isRefused));
+  await fc.assert(fc.property(fc.array(detour, { maxLength: 3 }), target, isRefused));
   for (const path of ["/", "*", "http://weft/swarm", "//services"])
     assert.equal((await discover(path)).status, 403);
   // The API asks for the Engine's version by itself.

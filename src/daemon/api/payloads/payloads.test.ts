@@ -1,7 +1,7 @@
 /** Secrets and configs over a store in memory; the texts are those of an Engine 20.10 in swarm mode. */
 import assert from "node:assert/strict";
 import { afterEach, beforeEach, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { base64 } from "../../../shared/cluster/objects/base64.ts";
 import { NO_PLUGINS } from "../../../shared/plugins/testing/no-plugins.ts";
 import { ask } from "../testing/fake-engine-api.ts";
@@ -170,8 +170,8 @@ test("a service can use only existing secrets and configs, which cannot be remov
   assert.equal((await removal()).status, 204);
 });
 
-test("base64 is decoded with and without line breaks", () => {
-  fc.assert(
+test("base64 is decoded with and without line breaks", async () => {
+  await fc.assert(
     fc.property(fc.uint8Array(), fc.nat(), (bytes, cut) => {
       const encoded = Buffer.from(bytes).toString("base64");
       const at = cut % (encoded.length + 1);

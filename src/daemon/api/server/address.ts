@@ -3,8 +3,7 @@ import { InvalidParameterError } from "../../../base/errors.ts";
 import { PORT_MAX } from "../../../base/net/host-port.ts";
 
 export type ApiAddress =
-  | { readonly kind: "unix"; readonly path: string }
-  | ({ readonly kind: "tcp" } & TcpAddress);
+  { readonly kind: "unix"; readonly path: string } | ({ readonly kind: "tcp" } & TcpAddress);
 
 /** Reads `unix:///path` or `tcp://host:port`. */
 export function parseHost(text: string): ApiAddress {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { API_ROUTES } from "../routes.ts";
 import { Router } from "./router.ts";
 
@@ -43,10 +43,10 @@ for (const [method, path, found, id] of cases) {
   });
 }
 
-test("every route matches a path made from its pattern, with any names", () => {
+test("every route matches a path made from its pattern, with any names", async () => {
   const all = new Router(API_ROUTES);
   const name = fc.string({ minLength: 1, maxLength: 100, unit: "grapheme" });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(...API_ROUTES), name, (route, id) => {
       const match = all.match(
         route.method,

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { InvalidParameterError, WeftError } from "../../../base/errors.ts";
 import { decodeValue } from "../../../shared/cluster/objects/schema.ts";
 import {
@@ -132,8 +132,8 @@ function plain<T>(value: T): T {
 }
 
 describe("the wire schema", () => {
-  it("decodes what it has encoded", () => {
-    fc.assert(
+  it("decodes what it has encoded", async () => {
+    await fc.assert(
       fc.property(service, (spec) => {
         const wire = JSON.stringify(serviceSpec.encode(spec));
         assert.deepEqual(plain(decodeText(serviceSpec, wire)), plain(spec));
@@ -170,8 +170,8 @@ describe("the wire schema", () => {
     assert.match(JSON.stringify(serviceSpec.encode(spec)), /"__proto__":"x"/);
   });
 
-  it("decodes or refuses any input", () => {
-    fc.assert(
+  it("decodes or refuses any input", async () => {
+    await fc.assert(
       fc.property(fc.oneof(fc.json(), fc.string()), (text) => {
         for (const codec of [serviceSpec, nodeSpec, clusterSpec]) {
           try {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { ConfigID, NetworkID } from "../../../base/ids.ts";
 import type { ContainerSpec, Service, TaskFindings } from "../../../shared/cluster/objects.ts";
 import {
@@ -180,7 +180,7 @@ it("any setting and any log line can be examined", async () => {
     ),
   });
   await fc.assert(
-    fc.asyncProperty(text, text, async (variable, log) => {
+    fc.property(text, text, async (variable, log) => {
       assert.doesNotMatch(await causesOf({ env: [variable], log }), /cannot be examined|undefined/);
     }),
   );

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { hasOtherHosts, matchOf } from "./rule-matches.ts";
 import { parseRule, type Rule } from "./rule-syntax.ts";
 
@@ -61,14 +61,14 @@ function textOf(rule: Rule): string {
   return `${rule.name}(${rule.value.includes("`") ? JSON.stringify(rule.value) : `\`${rule.value}\``})`;
 }
 
-test("each rule is read back from its text", () => {
-  fc.assert(
+test("each rule is read back from its text", async () => {
+  await fc.assert(
     fc.property(rules, (rule) => assert.deepEqual(parseRule(textOf(rule)), rule)),
     { numRuns: 500 },
   );
 });
 
-test("a damaged text gives no rule, or one that can be written and matched", () => {
+test("a damaged text gives no rule, or one that can be written and matched", async () => {
   const damage = fc.string({ unit: fc.constantFrom(...'()!&|,`"\\{} a'.split("")), maxLength: 3 });
   const property = fc.property(
     rules.map(textOf),
@@ -83,5 +83,5 @@ test("a damaged text gives no rule, or one that can be written and matched", () 
       assert.doesNotThrow(() => [matchOf(rule, SAMPLE), hasOtherHosts(rule)]);
     },
   );
-  fc.assert(property, { numRuns: 2_000 });
+  await fc.assert(property, { numRuns: 2_000 });
 });

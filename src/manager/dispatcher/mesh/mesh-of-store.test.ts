@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fromBinary } from "@bufbuild/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { ClusterID, NetworkID, TaskID } from "../../../base/ids.ts";
 import type {
   DockerNodeState,
@@ -623,29 +623,26 @@ function byID({ nodes, networks }: Mesh) {
 
 test("updated by changes alone, the mesh is the same as if derived anew, on managers and on nodes", async () => {
   await fc.assert(
-    fc.asyncProperty(
-      fc.array(fc.array(steps, { maxLength: 4 }), { maxLength: 6 }),
-      async (runs) => {
-        const store = await storeWithMesh();
-        await store.update((tx) => tx.put("network", makeOverlay({ id: OVERLAY, name: "lan" })));
-        const changed = new DirtySet();
-        store.subscribe((event) => {
-          for (const change of event.changes) {
-            changed.markChange(change);
-            if (change.kind === "node") changed.markNode(change.object.id, store.view());
-          }
-        });
-        let mesh = meshOf(store);
-        for (const run of runs) {
-          for (const step of run) await take(store, step);
-          const before = mesh;
-          mesh = updateMesh(before, store.view(), NO_EVIDENCE, changed.take().mesh);
-          assert.deepEqual(contentOf(mesh), contentOf(meshOf(store)));
-          const node = received(before, mesh);
-          assert.deepEqual(byID(node), byID(listed(mesh)));
+    fc.property(fc.array(fc.array(steps, { maxLength: 4 }), { maxLength: 6 }), async (runs) => {
+      const store = await storeWithMesh();
+      await store.update((tx) => tx.put("network", makeOverlay({ id: OVERLAY, name: "lan" })));
+      const changed = new DirtySet();
+      store.subscribe((event) => {
+        for (const change of event.changes) {
+          changed.markChange(change);
+          if (change.kind === "node") changed.markNode(change.object.id, store.view());
         }
-      },
-    ),
+      });
+      let mesh = meshOf(store);
+      for (const run of runs) {
+        for (const step of run) await take(store, step);
+        const before = mesh;
+        mesh = updateMesh(before, store.view(), NO_EVIDENCE, changed.take().mesh);
+        assert.deepEqual(contentOf(mesh), contentOf(meshOf(store)));
+        const node = received(before, mesh);
+        assert.deepEqual(byID(node), byID(listed(mesh)));
+      }
+    }),
     { numRuns: 60 },
   );
 });

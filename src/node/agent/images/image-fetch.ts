@@ -72,7 +72,7 @@ export async function fetchImage(
   { signal, onProgress }: ImageFetchInit,
 ): Promise<void> {
   const { clock, log, turns } = components;
-  for (let [attempt, refusals] = [0, 0]; ; ) {
+  for (let [attempt, refusals] = [0, 0]; ;) {
     const leader = components.leader();
     if (leader === undefined) throw new UnavailableError("the image waits for a leading manager");
     const init = {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   type EndpointState,
   endpointsOf,
@@ -74,16 +74,16 @@ test("unchanged networks and services are the same objects", () => {
   for (const [at, network] of other.networks.entries()) assert.equal(network, known.networks[at]);
 });
 
-test("no announcement adds an endpoint, or improves it beyond the managers' state", () => {
+test("no announcement adds an endpoint, or improves it beyond the managers' state", async () => {
   const assigned = fc.dictionary(
-    fc.constantFrom("a", "b", "c"),
+    fc.constantFrom<string>("a", "b", "c"),
     fc.constantFrom<EndpointState>("starting", "live", "draining"),
   );
   const words = fc.dictionary(
-    fc.constantFrom("a", "b", "c", "x"),
+    fc.constantFrom<string>("a", "b", "c", "x"),
     fc.constantFrom(...ANNOUNCED_STATES),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(assigned, words, (given, spoken) => {
       const corrected = correctedMesh(mesh(given), announced(spoken));
       for (const { taskID, state } of corrected.networks.flatMap(endpointsOf)) {

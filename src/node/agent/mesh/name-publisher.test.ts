@@ -3,7 +3,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { silentLogger } from "../../../base/logger.ts";
 import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import {
@@ -173,7 +173,7 @@ const steps = fc.array(fc.tuple(anyGroups, fc.boolean()), { maxLength: 8 });
 test("the keeper has the latest names in the end, whatever was sent before and whichever side restarted", async () => {
   await withKeeper(async (keeper) => {
     await fc.assert(
-      fc.asyncProperty(steps, async (rounds) => {
+      fc.property(steps, async (rounds) => {
         const publisher = new NamePublisher(keeper, silentLogger);
         for (const [groups, restarts] of rounds) {
           if (restarts) await keeper.restart();

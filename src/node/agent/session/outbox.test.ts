@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { TaskStatusUpdate } from "../../../shared/protocol/assignment.ts";
 import { SessionOutbox } from "./outbox.ts";
 
@@ -46,12 +46,12 @@ test("beyond its bound it waits for an acknowledgement", () => {
   assert.equal(outbox.take()?.statuses.length, 6);
 });
 
-test("whatever is lost, a manager has the latest state of each task in the end", () => {
+test("whatever is lost, a manager has the latest state of each task in the end", async () => {
   const step = fc.oneof(
     fc.record({ kind: fc.constant("put" as const), task: fc.nat(3), word: fc.nat(9) }),
     fc.record({ kind: fc.constantFrom("send", "sendAndLose", "restart") }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
       const outbox = new SessionOutbox();
       const reported = new Map<string, string>();

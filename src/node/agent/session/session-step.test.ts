@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type SessionEffect, type SessionEvent, type SessionPhase, step } from "./session-step.ts";
 
 const EVENTS: readonly SessionEvent[] = ["start", "due", "welcome", "lost", "leave", "stop"];
@@ -54,8 +54,8 @@ for (const [name, [events, phase, effects]] of Object.entries(COURSES)) {
   });
 }
 
-test("a node closes each connection before it opens the next, and the last one when it stops", () => {
-  fc.assert(
+test("a node closes each connection before it opens the next, and the last one when it stops", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.constantFrom(...EVENTS), { size: "medium" }), (events) => {
       const { phase, effects } = after([...events, "stop"]);
       const uses = effects.filter((effect) => effect === "connect" || effect === "close");

@@ -21,7 +21,7 @@ export async function* merge<Value>(
   };
   for (const iterator of iterators) ask(iterator);
   try {
-    for (let open = iterators.length; open > 0; ) {
+    for (let open = iterators.length; open > 0;) {
       const arrival = arrived.shift();
       if (arrival === undefined) {
         await wake.promise;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   isTaskStateAtLeast,
   isTerminal,
@@ -274,8 +274,8 @@ const views: fc.Arbitrary<TaskView> = fc.record({
   drained: fc.boolean(),
 });
 
-it("states only move forward, and an ended task changes only after `docker start`", () => {
-  fc.assert(
+it("states only move forward, and an ended task changes only after `docker start`", async () => {
+  await fc.assert(
     fc.property(views, (before) => {
       const step = nextStep(before);
       if (step.kind !== "report") return;
@@ -290,8 +290,8 @@ it("states only move forward, and an ended task changes only after `docker start
   );
 });
 
-it("what is to stop never leaves a container running, and never starts one", () => {
-  fc.assert(
+it("what is to stop never leaves a container running, and never starts one", async () => {
+  await fc.assert(
     fc.property(views, (before) => {
       const isToStop = !before.assigned || isTerminal(before.state) || mustStop(before.desired);
       if (!isToStop) return;
@@ -305,7 +305,7 @@ it("what is to stop never leaves a container running, and never starts one", () 
   );
 });
 
-it("a container that runs while it is to stop is stopped, however its life went until then", () => {
+it("a container that runs while it is to stop is stopped, however its life went until then", async () => {
   const happening = fc.constantFrom(
     "exit",
     "failHealthCheck",
@@ -315,7 +315,7 @@ it("a container that runs while it is to stop is stopped, however its life went 
     "step",
     "step",
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(happening, { maxLength: 40 }), fc.boolean(), (happenings, assigned) => {
       let now = view({ reachable: false });
       const step = () => {

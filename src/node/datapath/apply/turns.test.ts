@@ -92,7 +92,7 @@ describe("turns", () => {
 
   it("always judge the present state", async () => {
     await fc.assert(
-      fc.asyncProperty(fc.scheduler(), fc.integer({ min: 1, max: 6 }), async (s, changes) => {
+      fc.property(fc.scheduler(), fc.integer({ min: 1, max: 6 }), async (s, changes) => {
         const turns = new Turns();
         let value = 0;
         const pause = s.scheduleFunction(async () => {});

@@ -116,9 +116,9 @@ describe("the traffic of ports", () => {
     assert.equal(totals.size, 100_000);
   });
 
-  test("never shrinks, and is at last what all flows carried", () => {
+  test("never shrinks, and is at last what all flows carried", async () => {
     const flows = fc.array(fc.record({ bytes: fc.nat(1_000), isMissed: fc.boolean() }));
-    fc.assert(
+    await fc.assert(
       fc.property(flows, (made) => {
         const ledger = new FlowLedger();
         const received = () => ledger.totals([]).get(KEY)?.receivedBytes ?? 0;

@@ -35,8 +35,8 @@ it("a port at a missing interface is answered at no address", () => {
   assert.equal(sets?.get("bound_to6")?.elements.size, 0);
 });
 
-it("no address or network of a port is within another one, which the kernel's set would refuse", () => {
-  fc.assert(
+it("no address or network of a port is within another one, which the kernel's set would refuse", async () => {
+  await fc.assert(
     fc.property(anyView, (view) => {
       for (const { ports } of atAddresses(view, makeFacts(view).interfaces).services) {
         for (const { boundTo = [] } of ports) {

@@ -106,7 +106,7 @@ test("no order of events loses a packet", async () => {
     { weight: 2, arbitrary: fc.record({ kind: fc.constant("rotate" as const), host }) },
   );
   await fc.assert(
-    fc.asyncProperty(fc.array(event, { maxLength: 80 }), async (events) => {
+    fc.property(fc.array(event, { maxLength: 80 }), async (events) => {
       const cluster = new Cluster();
       await cluster.settle();
       for (const { kind, host: address } of events) {

@@ -57,8 +57,8 @@ describe("the entries of the fast path", () => {
     );
   });
 
-  it("lead each address to the port that the bridge has for it", () => {
-    fc.assert(
+  it("lead each address to the port that the bridge has for it", async () => {
+    await fc.assert(
       fc.property(anyLinks, (links) => {
         const indexes = indexesOf(links);
         const found = [...fastNetworks(links, indexes)].flatMap(([bridge, { exits }]) =>
@@ -70,8 +70,8 @@ describe("the entries of the fast path", () => {
     );
   });
 
-  it("leave out links that do not exist", () => {
-    fc.assert(
+  it("leave out links that do not exist", async () => {
+    await fc.assert(
       fc.property(anyLinks, (links) => {
         for (const { ports, exits } of fastNetworks(links, new Map()).values()) {
           assert.equal(ports.size + exits.size, 0);

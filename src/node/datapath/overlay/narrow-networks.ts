@@ -22,7 +22,7 @@ export interface NarrowedNetworks {
 export function narrow(before: Networks, after: Networks): NarrowedNetworks {
   if (before.host !== after.host) return { before, after, unchanged: [] };
   const [left, come, unchanged]: [OverlayOnHost[], OverlayOnHost[], OverlayOnHost[]] = [[], [], []];
-  for (let i = 0, j = 0; i < before.local.length || j < after.local.length; ) {
+  for (let i = 0, j = 0; i < before.local.length || j < after.local.length;) {
     const [was, is] = [before.local[i], after.local[j]];
     if (was !== undefined && was === is && unchanged.length === 0) unchanged.push(was);
     if (was !== undefined && (is === undefined || was.vni <= is.vni)) {

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import * as fc from "fast-check";
 import { planTransaction } from "../../../kernel/nft/nft-plan.ts";
+import { nextOf } from "../testing/endless.ts";
 import { runTransaction } from "../testing/fake-nft.ts";
 import { type Damage, damagedRuleset } from "../testing/nft-arbitraries.ts";
 import {
@@ -127,12 +128,12 @@ function damaged(state: OverlayState, chance: () => Damage): OverlayState {
 }
 
 describe("the links of overlay networks", () => {
-  it("are repaired by one plan after any damage", () => {
-    const luck = fc.infiniteStream(fc.constantFrom<Damage>("lost", "changed", "kept", "kept"));
-    fc.assert(
+  it("are repaired by one plan after any damage", async () => {
+    const luck = fc.iterator(fc.constantFrom<Damage>("lost", "changed", "kept", "kept"));
+    await fc.assert(
       fc.property(anyNetworks, luck, (networks, chances) => {
         const wanted = linksOf(networks);
-        const found = damaged(wanted, () => chances.next().value);
+        const found = damaged(wanted, () => nextOf(chances));
         const repairs = runLinkPlan(found, planLinks(found, wanted));
         assert.deepEqual(sorted(repairs), sorted(wanted));
         const again = planLinks(repairs, wanted);
@@ -142,12 +143,12 @@ describe("the links of overlay networks", () => {
     );
   });
 
-  it("have rules on the host that are repaired in the same way", () => {
-    const luck = fc.infiniteStream(fc.constantFrom<Damage>("lost", "changed", "kept", "kept"));
-    fc.assert(
+  it("have rules on the host that are repaired in the same way", async () => {
+    const luck = fc.iterator(fc.constantFrom<Damage>("lost", "changed", "kept", "kept"));
+    await fc.assert(
       fc.property(anyNetworks, luck, ({ host, local: networks }, chances) => {
         const wanted = hostRules(host, networks);
-        const found = damagedRuleset(wanted, () => chances.next().value);
+        const found = damagedRuleset(wanted, () => nextOf(chances));
         const repairs = runTransaction(found, planTransaction(found, wanted));
         assert.deepEqual(planTransaction(repairs, wanted), []);
         assert.deepEqual(new Set(repairs.keys()), new Set(wanted.keys()));
@@ -155,8 +156,8 @@ describe("the links of overlay networks", () => {
     );
   });
 
-  it("change from any networks to any others in one plan", () => {
-    fc.assert(
+  it("change from any networks to any others in one plan", async () => {
+    await fc.assert(
       fc.property(anyNetworks, anyNetworks, (one, other) => {
         const wanted = linksOf(other);
         const found = withContainersOf(linksOf(one), wanted);
@@ -170,8 +171,8 @@ describe("the links of overlay networks", () => {
     );
   });
 
-  it("have the same plan if only changed networks are planned", () => {
-    fc.assert(
+  it("have the same plan if only changed networks are planned", async () => {
+    await fc.assert(
       fc.property(anyNetworks, anyNetworks, fc.boolean(), (one, other, isSamePlace) => {
         const after = { host: isSamePlace ? one.host : other.host, local: [...other.local] };
         // Some networks are unchanged.

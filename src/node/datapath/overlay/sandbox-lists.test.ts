@@ -80,7 +80,7 @@ describe("virtual IPs of containers", () => {
     assert.deepEqual([...lists.update({ host: PLACE, local: [] })], []);
   });
 
-  it("are the same after any changes as in a first computation", () => {
+  it("are the same after any changes as in a first computation", async () => {
     const anyLocal = fc
       .uniqueArray(
         fc.record({
@@ -92,7 +92,7 @@ describe("virtual IPs of containers", () => {
       )
       .map((list) => list.toSorted((a, b) => a.vni - b.vni));
     const change = fc.record({ wanted: anyLocal, isOtherPlace: fc.boolean() });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(change, { minLength: 1, maxLength: 8 }), (changes) => {
         const lists = new SandboxLists();
         const known = new Map<string, OverlayOnHost>();

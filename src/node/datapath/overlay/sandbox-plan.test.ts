@@ -38,9 +38,9 @@ function effectsOf({ steps, lookups, isAwaiting, endsWait }: SandboxPlan) {
   };
 }
 
-test("a plan for the changed virtual IPs is the plan for all", () => {
+test("a plan for the changed virtual IPs is the plan for all", async () => {
   const anyLife = fc.array(fc.array(anyChange, { maxLength: 3 }), { minLength: 6 });
-  fc.assert(
+  await fc.assert(
     fc.property(anyLife, (life) => {
       const present = new Map<string, VirtualIP | null>();
       let virtualIPs: readonly VirtualIP[] = [];

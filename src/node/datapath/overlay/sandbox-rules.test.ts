@@ -3,6 +3,7 @@ import { describe, it } from "node:test";
 import * as fc from "fast-check";
 import { planTransaction } from "../../../kernel/nft/nft-plan.ts";
 import { type Chain, chain, type ElementSet, type Ruleset } from "../../../kernel/nft/ruleset.ts";
+import { nextOf } from "../testing/endless.ts";
 import { runTransaction } from "../testing/fake-nft.ts";
 import { type Damage, damagedRuleset, mapsTakenForSets } from "../testing/nft-arbitraries.ts";
 import {
@@ -90,8 +91,8 @@ describe("virtual IPs", () => {
     assert.deepEqual(mapsTakenForSets(sandboxRules([], new Map())), []);
   });
 
-  it("change in complete steps, and keep chains that may contain a packet", () => {
-    fc.assert(
+  it("change in complete steps, and keep chains that may contain a packet", async () => {
+    await fc.assert(
       fc.property(anyVirtualIPs, anyVirtualIPs, (one, other) => {
         const before = taken(new Map(), sandboxRules(one, new Map()));
         const wanted = sandboxRules(other, before);
@@ -130,11 +131,11 @@ it("get the present timeouts in containers that ran before an upgrade", () => {
 });
 
 describe("damaged rules of virtual IPs", () => {
-  it("are repaired by the two steps", () => {
+  it("are repaired by the two steps", async () => {
     const anyLive = fc.uniqueArray(fc.integer({ min: 11, max: 16 }), { maxLength: 4 });
     const anyBytes = fc.dictionary(fc.constantFrom("2", "3", "4"), anyLive);
-    const luck = fc.infiniteStream(fc.constantFrom<Damage>("lost", "changed", "kept", "kept"));
-    fc.assert(
+    const luck = fc.iterator(fc.constantFrom<Damage>("lost", "changed", "kept", "kept"));
+    await fc.assert(
       fc.property(anyBytes, luck, (services, chances) => {
         const virtualIPs = Object.entries(services).flatMap(([byte, live]) =>
           ["10.0.1.", "fd00:1::"].map((prefix) => ({
@@ -143,10 +144,7 @@ describe("damaged rules of virtual IPs", () => {
             draining: [],
           })),
         );
-        const found = damagedRuleset(
-          sandboxRules(virtualIPs, new Map()),
-          () => chances.next().value,
-        );
+        const found = damagedRuleset(sandboxRules(virtualIPs, new Map()), () => nextOf(chances));
         const wanted = sandboxRules(virtualIPs, found);
         const repairs = taken(taken(found, withNewChains(found, wanted)), wanted);
         assert.deepEqual(planTransaction(repairs, sandboxRules(virtualIPs, repairs)), []);

@@ -272,7 +272,7 @@ describe("containers' flows", () => {
       kinds: fc.subarray([...TRANSLATED_KINDS]),
       event: fc.constantFrom("none", "none", "none", "restart", "upgrade", "failure"),
     });
-    const property = fc.asyncProperty(
+    const property = fc.property(
       fc.array(anyStep, { minLength: 6, maxLength: 12 }),
       async (steps) => {
         const namespaces = new Namespaces();

@@ -13,6 +13,7 @@ import {
   makeService,
   makeView,
 } from "../testing/datapath-views.ts";
+import { nextOf } from "../testing/endless.ts";
 import { runPlan } from "../testing/fake-kernel.ts";
 import { mapsTakenForSets } from "../testing/nft-arbitraries.ts";
 import { isEmpty, plan, sizeOf, startsEncrypting } from "./kernel-plan.ts";
@@ -131,8 +132,8 @@ it("a port of a local process has no limits of the mesh", () => {
 });
 
 describe("a plan", () => {
-  it("changes any state into any other", () => {
-    fc.assert(
+  it("changes any state into any other", async () => {
+    await fc.assert(
       fc.property(anyView, anyView, (from, to) => {
         const wanted = stateOf(to);
         const reached = runPlan(stateOf(from), plan(stateOf(from), wanted));
@@ -142,12 +143,12 @@ describe("a plan", () => {
     );
   });
 
-  it("repairs any deletions in one step", () => {
-    const damage = fc.infiniteStream(fc.constantFrom(true, false, false));
-    fc.assert(
+  it("repairs any deletions in one step", async () => {
+    const damage = fc.iterator(fc.constantFrom(true, false, false));
+    await fc.assert(
       fc.property(anyView, damage, (view, isLost) => {
         const wanted = stateOf(view);
-        const damaged = damagedState(wanted, () => isLost.next().value);
+        const damaged = damagedState(wanted, () => nextOf(isLost));
         const repairs = { ...wanted, ...runPlan(damaged, plan(damaged, wanted)) };
         assert.deepEqual(without(repairs, wanted), without(wanted, wanted));
         assert(isEmpty(plan(repairs, wanted)));
@@ -155,13 +156,13 @@ describe("a plan", () => {
     );
   });
 
-  it("repairs any changes and deletions in one step", () => {
-    const damage = fc.infiniteStream(fc.constantFrom(true, false, false));
-    fc.assert(
+  it("repairs any changes and deletions in one step", async () => {
+    const damage = fc.iterator(fc.constantFrom(true, false, false));
+    await fc.assert(
       fc.property(anyView, damage, damage, (view, isLost, isChanged) => {
         const wanted = stateOf(view);
-        const thinned = damagedState(wanted, () => isLost.next().value);
-        const damaged = alteredState(thinned, () => isChanged.next().value);
+        const thinned = damagedState(wanted, () => nextOf(isLost));
+        const damaged = alteredState(thinned, () => nextOf(isChanged));
         const repairs = { ...wanted, ...runPlan(damaged, plan(damaged, wanted)) };
         assert.deepEqual(without(repairs, wanted), without(wanted, wanted));
         assert(isEmpty(plan(repairs, wanted)));
@@ -169,12 +170,14 @@ describe("a plan", () => {
     );
   });
 
-  it("is empty for equal states", () => {
-    fc.assert(fc.property(anyView, (view) => assert(isEmpty(plan(stateOf(view), stateOf(view))))));
+  it("is empty for equal states", async () => {
+    await fc.assert(
+      fc.property(anyView, (view) => assert(isEmpty(plan(stateOf(view), stateOf(view))))),
+    );
   });
 
-  it("adds everything on an empty host, and removes it again", () => {
-    fc.assert(
+  it("adds everything on an empty host, and removes it again", async () => {
+    await fc.assert(
       fc.property(anyView, (view) => {
         const state = stateOf(view);
         const built = runPlan(EMPTY_STATE, plan(EMPTY_STATE, state));

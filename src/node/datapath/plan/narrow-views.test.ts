@@ -11,6 +11,7 @@ import {
   makeService,
   makeView,
 } from "../testing/datapath-views.ts";
+import { nextOf } from "../testing/endless.ts";
 import { type Plan, plan } from "./kernel-plan.ts";
 import { type Narrowed, narrow } from "./narrow-views.ts";
 import { ServiceIndex } from "./service-index.ts";
@@ -53,47 +54,47 @@ const anyViewOfTheSameMesh = anyView.map((view) => ({ ...makeView(view), ...MESH
 const { self, peers, subnet, vni, dataPathPort } = makeView();
 const MESH = { self, peers, subnet, vni, dataPathPort };
 
-test("a plan from narrow views is the plan from whole ones", () => {
-  fc.assert(
+test("a plan from narrow views is the plan from whole ones", async () => {
+  await fc.assert(
     fc.property(anyViewOfTheSameMesh, anyViewOfTheSameMesh, (from, to) => assertSamePlan(from, to)),
     { numRuns: 500 },
   );
 });
 
-test("also when some services stay as they are", () => {
+test("also when some services stay as they are", async () => {
   const anyChange = fc.record({
     from: anyViewOfTheSameMesh,
     to: anyViewOfTheSameMesh,
-    stays: fc.infiniteStream(fc.boolean()),
+    stays: fc.iterator(fc.boolean()),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(anyChange, ({ from, to, stays }) => {
       const services = from.services.map((service, index) =>
-        stays.next().value ? service : (to.services[index] ?? service),
+        nextOf(stays) ? service : (to.services[index] ?? service),
       );
-      const reservedPorts = stays.next().value ? from.reservedPorts : to.reservedPorts;
-      const localLinks = stays.next().value ? from.localLinks : to.localLinks;
-      const hostPorts = stays.next().value ? from.hostPorts : to.hostPorts;
+      const reservedPorts = nextOf(stays) ? from.reservedPorts : to.reservedPorts;
+      const localLinks = nextOf(stays) ? from.localLinks : to.localLinks;
+      const hostPorts = nextOf(stays) ? from.hostPorts : to.hostPorts;
       assertSamePlan(from, { ...from, services, reservedPorts, localLinks, hostPorts });
     }),
     { numRuns: 1_000 },
   );
 });
 
-test("also with an index that has followed every view before", () => {
+test("also with an index that has followed every view before", async () => {
   const anyLife = fc.array(
     fc.record({
       to: fc.oneof(anyViewOfTheSameMesh, anyView),
-      stays: fc.infiniteStream(fc.boolean()),
+      stays: fc.iterator(fc.boolean()),
     }),
     { minLength: 2, maxLength: 6 },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(anyLife, (life) => {
       const index = new ServiceIndex();
       let from = makeView(MESH);
       for (const { to, stays } of life) {
-        const kept = from.services.filter(() => stays.next().value);
+        const kept = from.services.filter(() => nextOf(stays));
         const ids = new Set(kept.map(({ serviceID }) => serviceID));
         const others = to.services.filter(({ serviceID }) => !ids.has(serviceID));
         const next = { ...to, services: [...kept, ...others] };

@@ -253,9 +253,9 @@ describe("the way of a packet", () => {
     assert.deepEqual(through({ process: "n1" }, H1), { kind: "process", at: "n1" });
   });
 
-  it("ends at a live task, at a different one through each node, and returns through the same node", () => {
+  it("ends at a live task, at a different one through each node, and returns through the same node", async () => {
     const hosts = mesh([makeService(ON_1, { endpoints: TASKS.map(makeEndpoint) })]);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat({ max: 2 }), (number) => {
         const reached = NODES.map((node) => {
           const entry = probe(outside(node.nodeID), CLIENT, node.underlayAddress, ON_1);

@@ -90,8 +90,8 @@ const anySharing = fc
     return { cases, view: viewOf(services, { reservedPorts: new Set(reserved.map(keyOfSharer)) }) };
   });
 
-test("a client reaches the service of its address, whatever the others do", () => {
-  fc.assert(
+test("a client reaches the service of its address, whatever the others do", async () => {
+  await fc.assert(
     fc.property(anySharing, fc.nat(2), ({ cases, view }, pick) => {
       for (const { sharer, tasks, isClosed, isAwaited, isReserved } of cases) {
         const without = isAwaited && tasks === 0 ? "dropped" : "refused";
@@ -141,7 +141,7 @@ test("the rules do not grow with the services of a port, and are absent without 
   assert.ok(rulesOf(viewOf([makeService(53)])).every(({ text }) => !text.includes("share")));
 });
 
-test("a plan from narrow views is the plan from whole ones", () => {
+test("a plan from narrow views is the plan from whole ones", async () => {
   const commandsOf = (...states: Parameters<typeof plan>) =>
     plan(...states)
       .transaction.flatMap((command): unknown[] => {
@@ -154,8 +154,8 @@ test("a plan from narrow views is the plan from whole ones", () => {
       .map((one) => JSON.stringify(one))
       .sort();
   const other = { ...sharing(5, 2, { publishedPort: 54 }), balance: { sticky: true } } as const;
-  fc.assert(
-    fc.property(anySharing, anySharing, (...pair) => {
+  await fc.assert(
+    fc.property(fc.tuple(anySharing, anySharing), (pair) => {
       const [from, to] = pair.map(({ view }) => {
         const whole = viewOf([...view.services, other], {
           reservedPorts: new Set([...view.reservedPorts, "tcp/54#5"]),

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { LoggedPacket } from "../../../kernel/nft/packet-log.ts";
 import { AF_INET, AF_INET6 } from "../../../kernel/system/sockets.ts";
 import { askedAgain } from "./ask-again.ts";
@@ -64,11 +64,11 @@ function sumOf(packet: Buffer): number {
 }
 
 describe("a packet for a port without a task", () => {
-  it("is repeated to the same destination, with a correct checksum and all data", () => {
+  it("is repeated to the same destination, with a correct checksum and all data", async () => {
     const anyRest = fc
       .uint8Array({ minLength: 16, maxLength: 100 })
       .map((bytes) => Buffer.from(bytes));
-    fc.assert(
+    await fc.assert(
       fc.property(anyRest, fc.constantFrom(TCP, UDP), (rest, protocol) => {
         for (const [packet, family, to, kind] of [
           [packet4({ protocol, rest }), AF_INET, Buffer.from(HOST), "0800"],

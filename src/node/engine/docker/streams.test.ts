@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { jsonLines } from "./json-lines.ts";
 import { demultiplex, terminalLines } from "./log-frames.ts";
 
@@ -23,7 +23,7 @@ it("frames arrive whole however the bytes were cut", async () => {
     data: fc.uint8Array({ maxLength: 20 }),
   });
   await fc.assert(
-    fc.asyncProperty(fc.array(frame), sizes, async (frames, cuts) => {
+    fc.property(fc.array(frame), sizes, async (frames, cuts) => {
       const bytes = Buffer.concat(frames.map(encode));
       const read = await collect(demultiplex(cut(bytes, cuts)));
       const plain = read.map(({ stream, data }) => ({ stream, data: [...data] }));
@@ -37,7 +37,7 @@ it("frames arrive whole however the bytes were cut", async () => {
 
 it("a terminal's output is the same bytes, in lines", async () => {
   await fc.assert(
-    fc.asyncProperty(fc.string({ unit: fc.constantFrom("a", "\n") }), sizes, async (text, cuts) => {
+    fc.property(fc.string({ unit: fc.constantFrom("a", "\n") }), sizes, async (text, cuts) => {
       const read = await collect(terminalLines(cut(Buffer.from(text), cuts)));
       const lines = read.map(({ data }) => Buffer.from(data).toString());
       assert.equal(lines.join(""), text);
@@ -55,7 +55,7 @@ it("what is not framed is an error, not a wait for gigabytes", async () => {
 
 it("objects arrive whole however the bytes were cut, characters of many bytes too", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(fc.string({ unit: "grapheme" }).map((text) => ({ text }))),
       sizes,
       async (objects, cuts) => {

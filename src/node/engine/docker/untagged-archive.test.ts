@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { SystemError } from "../../../base/errors.ts";
 import { withoutTags } from "./untagged-archive.ts";
 
@@ -91,7 +91,7 @@ test("entries that docker save does not write are refused", async () => {
 
 test("a damaged archive is refused or keeps its size", async () => {
   const damage = fc.array(fc.tuple(fc.nat(ARCHIVE.length - 1), fc.nat(255)), { maxLength: 8 });
-  const check = fc.asyncProperty(damage, async (changes) => {
+  const check = fc.property(damage, async (changes) => {
     const archive = Buffer.from(ARCHIVE);
     for (const [at, byte] of changes) archive[at] = byte;
     await filtered(archive).then(

@@ -176,7 +176,7 @@ class ByteReader {
 
   /** The next bytes, without a copy. */
   async *pass(bytes: number): AsyncIterable<Uint8Array> {
-    for (let left = bytes; left > 0; ) {
+    for (let left = bytes; left > 0;) {
       if (!(await this.hasMore())) throw new SystemError("the archive is incomplete");
       const part = this.#rest.subarray(0, left);
       this.#rest = this.#rest.subarray(part.length);

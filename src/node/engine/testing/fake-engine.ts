@@ -61,12 +61,7 @@ export interface FakeProgram {
 }
 
 export type FakeOperation =
-  | "ensureImage"
-  | "ensureNetwork"
-  | "create"
-  | "start"
-  | "stop"
-  | "remove";
+  "ensureImage" | "ensureNetwork" | "create" | "start" | "stop" | "remove";
 
 export interface FakeEngineInit {
   /** Images that are on the node. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { seededRandom } from "../../../base/testing/seeded-random.ts";
 import { addressOfReverse, type Lookup, lookUp, type SearchScope } from "./lookup.ts";
 import { NameIndex } from "./name-index.ts";
@@ -186,8 +186,8 @@ const changes = fc.array(
   }),
 );
 
-test("after any changes a set answers like one that was created whole", () => {
-  fc.assert(
+test("after any changes a set answers like one that was created whole", async () => {
+  await fc.assert(
     fc.property(changes, (all) => {
       const changed = new NameIndex({ suffix: "net", subnets: [] });
       for (const change of all) changed.change(change);

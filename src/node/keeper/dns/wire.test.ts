@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Answer, decode, encode, type Packet, type Question } from "dns-packet";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { seededRandom } from "../../../base/testing/seeded-random.ts";
 import { NameIndex } from "./name-index.ts";
 import { Responder } from "./responder.ts";
@@ -119,7 +119,7 @@ test("a name that points at itself, forwards or outside the message is malformed
   assert.equal(codeOf(answerTo(binary)), 1);
 });
 
-test("any bytes are handled without an exception, and each answer can be decoded", () => {
+test("any bytes are handled without an exception, and each answer can be decoded", async () => {
   const valid = queryOf({ name: "many", edns: 1232 });
   const damaged = fc
     .tuple(fc.array(fc.tuple(fc.nat(valid.length - 1), fc.nat(255)), { maxLength: 6 }), fc.nat(64))
@@ -129,7 +129,7 @@ test("any bytes are handled without an exception, and each answer can be decoded
       return data.subarray(0, Math.max(0, data.length - (cut > 40 ? cut - 40 : 0)));
     });
   const any = fc.uint8Array({ maxLength: 600 }).map((bytes) => Buffer.from(bytes));
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.oneof(damaged, any),
       fc.constantFrom("udp" as const, "tcp" as const),

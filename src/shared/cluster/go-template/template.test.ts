@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { formatValue } from "./format.ts";
 import type { Functions } from "./functions.ts";
 import { runTemplate } from "./template.ts";
@@ -71,13 +71,13 @@ it("every recorded template gives Go's text or Go's error", () => {
   for (const each of recorded) assert.deepEqual(play(each.template), each);
 });
 
-it("any text gives a text or an error, in a bounded number of steps", () => {
+it("any text gives a text or an error, in a bounded number of steps", async () => {
   const templates = fc.oneof(
     randomTemplate,
     fc.string(),
     fc.string().map((text) => `{{${text}}}`),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(templates, (template) => void play(template)),
     { numRuns: 2_000 },
   );

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { InvalidParameterError } from "../../../base/errors.ts";
 import { checkLabels } from "../testing/label-checks.ts";
 import { isFloatingAddress, parseFloatingAddresses } from "./floating-values.ts";
@@ -44,9 +44,9 @@ test("a misspelled label is recognized", () => {
   assert.equal(meantLabel("weft.publish.floating-ip"), LABELS.floating.name);
 });
 
-test("any value gives addresses that nodes accept, or an error for the user", () => {
+test("any value gives addresses that nodes accept, or an error for the user", async () => {
   const word = fc.oneof(fc.ipV4(), fc.ipV6(), fc.constantFrom("/", ",", "24", "::"), fc.string());
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(word, { maxLength: 4 }), (words) => {
       try {
         return parseFloatingAddresses(words.join("")).every(isFloatingAddress);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { processorTime } from "../../../base/testing/processor-time.ts";
 import type { Labels } from "../objects.ts";
 import { publishAccess } from "../ports/publish-labels.ts";
@@ -49,7 +49,7 @@ describe("every label", () => {
     assert.deepEqual(restricting, ["weft.publish.allow", "weft.publish.address", "weft.http.auth"]);
   });
 
-  it("reads its stored text as it has read the typed one", () => {
+  it("reads its stored text as it has read the typed one", async () => {
     const pieces = [
       ...`"'\` ,.%/:=*0`.split(""),
       "true",
@@ -62,7 +62,7 @@ describe("every label", () => {
       if (typed?.stored === undefined) assert.equal(typed?.isSet, false);
       else assert.deepEqual(read(label, typed.stored), typed);
     });
-    fc.assert(property, { numRuns: 3_000 });
+    await fc.assert(property, { numRuns: 3_000 });
   });
 });
 

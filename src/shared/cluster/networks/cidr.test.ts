@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   addressNumber,
   contains,
@@ -11,8 +11,8 @@ import {
   sizeOf,
 } from "./cidr.ts";
 
-test("addresses and networks survive both conversions", () => {
-  fc.assert(
+test("addresses and networks survive both conversions", async () => {
+  await fc.assert(
     fc.property(fc.ipV4(), fc.nat(32), (address, length) => {
       assert.equal(formatAddress(addressNumber(address)), address);
       const cidr = parseCidr(`${address}/${length}`);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   contains6,
   formatCidr6,
@@ -24,8 +24,8 @@ test("addresses are written as in RFC 5952", () => {
   for (const [from, to] of rows) assert.equal(formatIPv6(ipv6Number(from)), to, from);
 });
 
-test("a written address is parsed to the same number", () => {
-  fc.assert(
+test("a written address is parsed to the same number", async () => {
+  await fc.assert(
     fc.property(fc.bigInt({ min: 0n, max: (1n << 128n) - 1n }), (number) => {
       assert.equal(ipv6Number(formatIPv6(number)), number);
     }),

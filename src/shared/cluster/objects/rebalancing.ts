@@ -13,8 +13,7 @@ export interface Move {
 
 /** `failed`: the successor did not work. `skipped`: the cluster has changed since the plan. */
 export type MoveResult =
-  | { readonly kind: "moved" }
-  | { readonly kind: "failed" | "skipped"; readonly reason: string };
+  { readonly kind: "moved" } | { readonly kind: "failed" | "skipped"; readonly reason: string };
 
 /** The two tasks of the move in progress. The orchestrator creates the successor with this ID. */
 export interface MovingTasks {

@@ -108,10 +108,7 @@ export type VolumeInfo = Decoded<typeof volumeInfo>;
  * - pending-controller-unpublish: the plugin has not taken it back yet.
  */
 export type PublishState =
-  | "pending-publish"
-  | "published"
-  | "pending-node-unpublish"
-  | "pending-controller-unpublish";
+  "pending-publish" | "published" | "pending-node-unpublish" | "pending-controller-unpublish";
 
 export const publishStatus = struct("volume.PublishStatus", {
   nodeID: named<NodeID>("NodeID"),

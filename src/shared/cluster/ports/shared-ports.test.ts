@@ -14,10 +14,10 @@ const anyLimit = fc
   .array(anyNetwork, { minLength: 1, maxLength: 3 })
   .map((networks) => parseNetworks(networks.join()));
 
-test("two limits are apart if no network of one begins within the other", () => {
+test("two limits are apart if no network of one begins within the other", async () => {
   const beginsIn = (some: readonly string[], others: readonly string[]) =>
     some.some((one) => others.some((other) => isWithin(withoutPrefixLength(one), other)));
-  fc.assert(
+  await fc.assert(
     fc.property(anyLimit, anyLimit, (a, b) => {
       assert.equal(areApart({ boundTo: a }, { boundTo: b }), !beginsIn(a, b) && !beginsIn(b, a));
     }),

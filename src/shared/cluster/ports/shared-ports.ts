@@ -66,7 +66,7 @@ function rangeOf(network: string): Range {
 
 /** Networks overlap only if one is within the other. Returns the inner one. */
 function firstCommon(ours: readonly Range[], theirs: readonly Range[]): string | undefined {
-  for (let [i, j] = [0, 0]; ; ) {
+  for (let [i, j] = [0, 0]; ;) {
     const [a, b] = [ours[i], theirs[j]];
     if (a === undefined || b === undefined) return undefined;
     if (a.last < b.first) i += 1;

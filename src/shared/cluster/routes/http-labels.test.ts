@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { isRouteHost, isRoutePath } from "../labels/http-values.ts";
 import { withStoredLabels } from "../labels/label-copies.ts";
 import { serviceLabelProblems } from "../labels/label-problems.ts";
@@ -127,7 +127,7 @@ test("each label stands for itself, although their names are close", () => {
   }
 });
 
-test("any text gives a mistake, or a route that nodes accept", () => {
+test("any text gives a mistake, or a route that nodes accept", async () => {
   const pieces = [
     "a",
     "B",
@@ -146,7 +146,7 @@ test("any text gives a mistake, or a route that nodes accept", () => {
     "\ud800",
   ];
   const text = fc.string({ unit: fc.constantFrom(...pieces), maxLength: 8 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom("host", "path"), text, (key, value) => {
       const route = routeWith(key, value);
       if (route === undefined) return mistakeWith(key, value).startsWith("label weft.http.");
@@ -258,9 +258,9 @@ test("one wrong label leaves the service without any route, and names the cause"
   assert.match(serviceLabelProblems(withLabels({ "admin.auht": "users" })).join(), /auht/);
 });
 
-test("any text in an option gives either routes or a problem", () => {
+test("any text in an option gives either routes or a problem", async () => {
   const keys = fc.constantFrom("redirect", "hsts", "auth", "compress", "request-header.A");
-  fc.assert(
+  await fc.assert(
     fc.property(keys, fc.oneof(fc.string({ unit: "binary" }), fc.webUrl()), (key, text) => {
       const spec = withLabels({ [key]: text });
       return httpRoutesOf(spec).length + serviceLabelProblems(spec).length === 1;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { plainOf } from "../labels/label.ts";
 import {
   containerLabelProblems,
@@ -149,7 +149,7 @@ describe("a container label", () => {
     assert.deepEqual(serviceLabelProblems({ ...spec, taskTemplate }), []);
   });
 
-  it("with any value is either read or named as a mistake", () => {
+  it("with any value is either read or named as a mistake", async () => {
     const parts = [
       ...'/:=,"{} \n0a'.split(""),
       "/dev/a",
@@ -160,7 +160,7 @@ describe("a container label", () => {
       "label",
     ];
     const values = fc.array(fc.constantFrom(...parts)).map((some) => some.join(""));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(...labelsOn("container")), values, ({ name }, value) => {
         const container = { labels: { [name]: value } };
         const isRead = containerOptionsOf(container) !== undefined;

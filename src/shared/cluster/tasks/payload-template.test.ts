@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { messageOf } from "../../../base/errors.ts";
 import { randomTemplate } from "../go-template/testing/random-template.ts";
 import { makeTask, makeTaskSpec } from "../testing/factories.ts";
@@ -97,12 +97,12 @@ it("an error quotes no value after the template has read a secret", () => {
   }
 });
 
-it("an error is the same for two secrets that take the same way through a template", () => {
+it("an error is the same for two secrets that take the same way through a template", async () => {
   const uses = ['(secret "key")', '(index (secret "key") 0)', '(len (secret "key"))'];
   const templates = fc
     .tuple(randomTemplate, fc.constantFrom(...uses))
     .map(([text, use]) => text.replaceAll(/\.(?:Service|Task)\.(?:ID|Name)|"web"|"2"/g, use));
-  fc.assert(
+  await fc.assert(
     fc.property(
       templates,
       (text) => errorOf(text, "A".repeat(40)) === errorOf(text, "B".repeat(41)),

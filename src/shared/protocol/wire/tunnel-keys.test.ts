@@ -23,8 +23,8 @@ const table = fc.record({
   nodes: fc.array(node).map((nodes) => new Map(nodes.map((one) => [one.nodeID, { ...one }]))),
 });
 
-test("a node has the managers' table after each message", () => {
-  fc.assert(
+test("a node has the managers' table after each message", async () => {
+  await fc.assert(
     fc.property(fc.array(table), (tables) => {
       let sent: TunnelKeys | undefined;
       let received: TunnelKeys | undefined;

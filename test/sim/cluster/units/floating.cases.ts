@@ -216,7 +216,7 @@ scenario(
         assert.ok(neighbour !== undefined && more.length === 0, "each side has a holder");
         end();
         for (let ms = 0; ms < 8_000; ms += WATCH_MS) {
-          const learned = neighbour.lan.neighbours.get(address);
+          const learned: unknown = neighbour.lan.neighbours.get(address);
           assert.ok(learned !== away.host, `${ms} ms after a cut of ${cutMs} ms`);
           await cluster.world.sleep(WATCH_MS);
         }

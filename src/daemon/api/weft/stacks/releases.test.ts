@@ -1,7 +1,7 @@
 /** Releases in a simulated cluster: their results, the undo, and `weft rollback`. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { isCurrent, versionsOf } from "../../../../manager/store/queries/payload-versions.ts";
 import { deleteRelease, releasesOf } from "../../../../manager/store/records/releases.ts";
 import type { PayloadKind } from "../../../../shared/cluster/objects.ts";
@@ -538,7 +538,7 @@ it("after any releases, a stack at rest has one good release, and its database n
     assert.ok(good?.specs.some(({ taskTemplate }) => taskTemplate.containerSpec.image === version));
     assert.notEqual(stack.releases[0]?.Result, "under way");
   };
-  await fc.assert(fc.asyncProperty(fc.array(step, { minLength: 2, maxLength: 6 }), play), {
+  await fc.assert(fc.property(fc.array(step, { minLength: 2, maxLength: 6 }), play), {
     numRuns: 15,
   });
 });

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, it } from "node:test";
 import { encode } from "dns-packet";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { SystemError, UnavailableError } from "../../../../base/errors.ts";
 import { SILENT_WAIT_MS, type Task } from "../../../../shared/cluster/objects.ts";
 import { HOST_CHECK_MS } from "../../host/host-watch.ts";
@@ -426,9 +426,9 @@ describe("a task's questions", () => {
     assert.deepEqual(sockets, [1, 0, 1, 0, 1, 0]);
   });
 
-  it("may be any bytes", () => {
+  it("may be any bytes", async () => {
     const changes = fc.array(fc.tuple(fc.nat(60), fc.nat(255)));
-    fc.assert(
+    await fc.assert(
       fc.property(changes, fc.nat(70), (bytes, length) => {
         const packet = answer("db");
         for (const [at, value] of bytes) packet[at] = value;

@@ -118,7 +118,7 @@ export class ListenerWatch {
     this.#hasLooked = true;
     this.#accept(first);
     let changedAt = clock.monotonic();
-    for (let changes = 0; ; ) {
+    for (let changes = 0; ;) {
       await this.#pause(this.#pauseMs(changes, changedAt), signal);
       if (this.#mustEndWatch(signal)) return;
       const change = await this.#findChange(pid, signal);

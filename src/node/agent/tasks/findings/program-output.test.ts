@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { FINDING_LIMITS } from "../../../../shared/cluster/objects.ts";
 import { lastLines, oneLine } from "./program-output.ts";
 
@@ -32,9 +32,9 @@ for (const [name, output, secret, shown] of masks) {
   });
 }
 
-test("any output becomes short valid text without the secret, wherever it is cut", () => {
+test("any output becomes short valid text without the secret, wherever it is cut", async () => {
   const around = fc.string({ unit: "binary", maxLength: 400, size: "max" });
-  fc.assert(
+  await fc.assert(
     fc.property(around, fc.stringMatching(/^[a-z]{12,40}$/), around, (before, secret, after) => {
       const output = `${before} ${secret} ${after}`;
       for (const text of [oneLine(output, [secret]), ...lastLines(output, [secret])]) {

@@ -1,5 +1,5 @@
 /** Random templates for tests: mostly valid ones, from the grammar, and some with a character too many or too few. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 const name = fc.constantFrom(
   "Service",
