@@ -84,6 +84,7 @@ fetch_module() {
 }
 
 # conda-forge's build, or else npm's. A draft has the one that this checkout runs on.
+# Only npm's build needs a library that minimal systems lack.
 add_node() {
   nodejs=$cache/$architecture/nodejs
   if [ -z "$draft" ]; then
@@ -94,10 +95,12 @@ add_node() {
   if [ -d "$nodejs" ]; then
     cp -r "$nodejs/node" "$nodejs/lib" "$lib/"
     node_components=$(cat "$nodejs/components")
+    needs_libatomic=""
   else
     nodejs=$(module "node-linux-$cpu")
     install -m 755 "$nodejs/bin/node" "$lib/node"
     node_components=$(component Node.js "$(version_in "$nodejs")" MIT "npm, a third party's node-linux-$cpu")
+    needs_libatomic=yes
   fi
   # Without its symbols Node.js is a fifth smaller.
   [ -z "$draft" ] && command -v "$machine-linux-gnu-strip" >/dev/null || return 0

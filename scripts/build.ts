@@ -30,7 +30,7 @@ const { metafile } = await build({
   splitting: true,
   format: "esm",
   platform: "node",
-  target: "node24",
+  target: "node26",
   // Prefer ES modules. CommonJS modules lose the names of their exports when they are loaded late.
   mainFields: ["module", "main"],
   // koffi looks for its native library beside itself.

@@ -28,7 +28,7 @@ required="nft:nftables ip:iproute2 iptables:iptables dockerd:docker.io docker:do
   conntrack:conntrack ping:iputils-ping systemd-analyze:systemd
   busybox:busybox-static nginx:nginx-light dnsmasq:dnsmasq-base curl:curl ps:procps
   nsenter:util-linux tar:tar haproxy:haproxy htpasswd:apache2-utils pebble:pebble dig:bind9-dnsutils openssl:openssl
-  rsync:rsync socat:socat /usr/share/zoneinfo/Etc/UTC:tzdata
+  rsync:rsync socat:socat /usr/share/zoneinfo/Etc/UTC:tzdata /usr/lib/$(uname -m)-linux-gnu/libatomic.so.1:libatomic1
   /usr/lib/python3/dist-packages/docker/__init__.py:python3-docker"
 stream="/usr/lib/nginx/modules/ngx_stream_module.so:libnginx-mod-stream"
 # The lab's hosts use the firewalls. This machine's own firewall does not change.
@@ -66,7 +66,7 @@ main() {
     programs) need_lab; install_packages "$required $programs $(npm_package)"; install_docker_cli ;;
     search) need_lab; install_packages "$required $test $slow $soak $programs $kernels"; install_docker_cli; install_proxies ;;
     bench) need_lab; install_packages "$required $bench $(npm_package)"; install_docker_cli; install_compose; install_proxies ;;
-    deps) install_modules; link_node; return ;;
+    deps) need_libatomic; install_modules; link_node; return ;;
     *) fail "unknown argument $1; it takes none, 'test', 'slow', 'release', 'machines', 'soak', 'programs', 'search', 'bench' or 'deps'" ;;
   esac
   case "${1:-}" in test | slow | release | soak | search) install_new_engine ;; esac
@@ -106,8 +106,8 @@ Nothing was installed. 'npm ci && npm test' needs no root, and also runs in an u
 
 # Weft brings Node.js for x86-64 and ARM64 only.
 need_types() {
-  [ "$(node -p 'process.versions.node.split(".")[0]')" -ge 24 ] ||
-    fail "Weft brings no Node.js for this processor ($(uname -m)). Install Node.js 24; this is $(node -v)."
+  [ "$(node -p 'process.versions.node.split(".")[0]')" -ge 26 ] ||
+    fail "Weft brings no Node.js for this processor ($(uname -m)). Install Node.js 26; this is $(node -v)."
 }
 
 # --- Debian packages -------------------------------------------------------
@@ -271,6 +271,11 @@ install_from_conda() {
 # npm, with the system's Node.js, is needed only while packages are missing.
 npm_package() { modules_current || echo "npm:npm"; }
 
+need_libatomic() {
+  [ "$(uname -s)" != Linux ] || [[ $(ldconfig -p) = *libatomic.so.1* ]] ||
+    fail "Node.js needs libatomic. Install the package libatomic1 (Debian, Ubuntu) or libatomic (Fedora, RHEL)."
+}
+
 install_modules() {
   if modules_current; then say "All npm packages are there"; return; fi
   command -v npm >/dev/null || fail "npm is missing. Run 'make setup' as root, or 'apt-get install npm'."
@@ -279,7 +284,7 @@ install_modules() {
   # The packages' scripts would run on the system's Node.js, which may be too old. No package needs them.
   # npm 8 leaves out optional packages that need a newer Node.js than the system's. They run on the pinned one.
   local options=()
-  [ "$(npm --version | cut -d . -f 1)" -gt 8 ] || options=(--node-version=24.0.0)
+  [ "$(npm --version | cut -d . -f 1)" -gt 8 ] || options=(--node-version=26.0.0)
   npm ci --ignore-scripts --no-audit --no-fund --loglevel=error "${options[@]}" & local pid=$! seconds=0 node
   while kill -0 "$pid" 2>/dev/null; do
     sleep 1; seconds=$((seconds + 1))

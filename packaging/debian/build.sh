@@ -13,7 +13,8 @@ write_package() {
   done
   (cd "$package" && find usr -type f -exec md5sum {} +) >"$control/md5sums"
   find "$package/etc" -type f -printf '/etc/%P\n' >"$control/conffiles"
-  sed "s/@VERSION@/$version/; s/@ARCHITECTURE@/$architecture/; s/@SIZE@/$size/" "$root/packaging/debian/control" >"$control/control"
+  sed "s/@VERSION@/$version/; s/@ARCHITECTURE@/$architecture/; s/@SIZE@/$size/; s/@LIBATOMIC@/${needs_libatomic:+ libatomic1,}/" \
+    "$root/packaging/debian/control" >"$control/control"
   compression=zstd
   [ -z "$draft" ] || compression=none
   SOURCE_DATE_EPOCH=$time dpkg-deb --root-owner-group -Z$compression -b "$package" "$out/$file" >/dev/null

@@ -6,7 +6,8 @@ write_package() {
   file=weft-$version-1.$machine.rpm
   # Only Debian's zsh looks in vendor-completions.
   mv "$package/usr/share/zsh/vendor-completions" "$package/usr/share/zsh/site-functions"
-  with_host_steps "$root/packaging/rpm/weft.spec" | sed "s/@VERSION@/$version/" >"$stage/weft.spec"
+  with_host_steps "$root/packaging/rpm/weft.spec" |
+    sed "s/@VERSION@/$version/; s/@LIBATOMIC@/${needs_libatomic:+ libatomic,}/" >"$stage/weft.spec"
   compression=w9.zstdio
   [ -z "$draft" ] || compression=w.ufdio
   SOURCE_DATE_EPOCH=$time rpmbuild -bb --quiet --target "$machine-linux" --define "contents $package" \

@@ -28,7 +28,8 @@ replace_program() {
   trap 'rm -rf $lib.new' EXIT
   cp -R "$files$lib" $lib.new
   chmod -R u=rwX,go=rX $lib.new
-  $lib.new/bin/weft version || fail "this Weft does not run here. Is it the archive for this processor ($(uname -m))?"
+  $lib.new/bin/weft version ||
+    fail "this Weft does not run here. If the message above names a library, install it. Otherwise take the archive for this processor ($(uname -m))"
   [ ! -e $lib ] || mv $lib $lib.old
   mv $lib.new $lib
 }

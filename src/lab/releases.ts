@@ -40,6 +40,7 @@ const HOST_PACKAGES = [
   "iproute2",
   "iptables",
   "iputils-ping",
+  "libatomic1",
   "nftables",
   "procps",
 ];

@@ -55,7 +55,7 @@ await build({
   packages: "external",
   format: "esm",
   platform: "node",
-  target: "node24",
+  target: "node26",
   plugins: [sourcePlaces, oneKoffi],
   logLevel: "warning",
 });

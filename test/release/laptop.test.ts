@@ -11,7 +11,7 @@ const MAKE = "make cluster HOSTS=root@n1";
 /** The status of make after a failed command. */
 const FAILED = 2;
 /** The server reaches no mirror, so it already has what Weft's package depends on. */
-const PACKAGES = ["openssh-server", "dbus", "docker.io", "nftables", "iputils-ping"];
+const PACKAGES = ["openssh-server", "dbus", "docker.io", "nftables", "iputils-ping", "libatomic1"];
 
 const skip = (await labUnavailable()) ?? (await releaseUnavailable("trixie"));
 

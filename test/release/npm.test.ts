@@ -46,7 +46,7 @@ describe("npm install -g", { skip: (await labUnavailable()) ?? false }, () => {
 });
 
 async function mainJob(program: string): Promise<void> {
-  assert.match(await runOk(["env", "-i", program, "version"]), /^Weft .*Node\.js 24\./);
+  assert.match(await runOk(["env", "-i", program, "version"]), /^Weft .*Node\.js 26\./);
   await using lab = await Lab.create({ hosts: 2, clients: 1, images: ["nginx"] });
   await Promise.all(lab.hosts.map((host) => host.startDaemon({ program })));
   const swarm = new Swarm(lab);

@@ -1,4 +1,4 @@
-/** A server for HTTP/2 over TLS. It stops gracefully with GOAWAY, which close() sends since Node.js 24. */
+/** A server for HTTP/2 over TLS. It stops gracefully with GOAWAY, which close() sends. */
 import { readFileSync } from "node:fs";
 import { createSecureServer } from "node:http2";
 import { afterWork, MOUNT, onStop, PORT } from "./task.ts";

@@ -8,9 +8,9 @@ import { allBut } from "./options/actions.ts";
 import { DEFAULT_CONFIG_FILE, EXECUTABLE } from "./options/common-options.ts";
 import { DAEMON_OPTIONS } from "./options/daemon-options.ts";
 
-/** Versions before 24 cannot run the sources. 24.20, 24.21 and 26.3 to 26.8 lose HTTP/2 streams. */
-const NODE_MAJOR_MIN = 24;
-const FAULTY_NODE = /^(24\.2[01]|26\.[3-8])\./;
+const NODE_MAJOR_MIN = 26;
+/** These versions lose HTTP/2 streams. */
+const FAULTY_NODE = /^26\.[3-8]\./;
 
 export const daemonCommand: Command = {
   summary: "Run this host's daemon: Docker's API, and the mesh",

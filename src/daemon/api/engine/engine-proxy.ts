@@ -24,9 +24,6 @@ import { UpgradedSocket } from "./upgraded-socket.ts";
 /** The largest answer that Weft reads itself. A larger one is an error. */
 const MAX_ENGINE_ANSWER_BYTES = 64 * 1024 * 1024;
 
-/** Since Node.js 26 a request to upgrade has its body as a stream. Earlier versions pass it on with the later bytes. */
-const HAS_BODY = Number(process.versions.node.split(".")[0]) >= 26;
-
 /** Headers that apply to one connection only (RFC 9110 §7.6.1). */
 const HOP_BY_HOP = new Set(["connection", "keep-alive", "proxy-connection"]);
 
@@ -319,8 +316,9 @@ function upgradeHead(request: IncomingMessage, url: string): string {
   return `${lines.join("\r\n")}\r\n\r\n`;
 }
 
+/** Node.js has removed the framing of a chunked body, which the forwarded headers still announce. */
 function bodyAsSent(request: IncomingMessage): Readable {
-  if (!HAS_BODY || request.headers["transfer-encoding"] === undefined) return request;
+  if (request.headers["transfer-encoding"] === undefined) return request;
   const toChunk = (part: Buffer): Buffer =>
     Buffer.concat([Buffer.from(`${part.length.toString(16)}\r\n`), part, Buffer.from("\r\n")]);
   const chunks = new Transform({
