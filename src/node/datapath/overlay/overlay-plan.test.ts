@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import * as fc from "fast-check";
 import { planTransaction } from "../../../kernel/nft/nft-plan.ts";
-import { nextOf } from "../testing/endless.ts";
+import { endless, nextOf } from "../testing/endless.ts";
 import { runTransaction } from "../testing/fake-nft.ts";
 import { type Damage, damagedRuleset } from "../testing/nft-arbitraries.ts";
 import {
@@ -129,7 +129,7 @@ function damaged(state: OverlayState, chance: () => Damage): OverlayState {
 
 describe("the links of overlay networks", () => {
   it("are repaired by one plan after any damage", async () => {
-    const luck = fc.iterator(fc.constantFrom<Damage>("lost", "changed", "kept", "kept"));
+    const luck = endless(fc.constantFrom<Damage>("lost", "changed", "kept", "kept"));
     await fc.assert(
       fc.property(anyNetworks, luck, (networks, chances) => {
         const wanted = linksOf(networks);
@@ -144,7 +144,7 @@ describe("the links of overlay networks", () => {
   });
 
   it("have rules on the host that are repaired in the same way", async () => {
-    const luck = fc.iterator(fc.constantFrom<Damage>("lost", "changed", "kept", "kept"));
+    const luck = endless(fc.constantFrom<Damage>("lost", "changed", "kept", "kept"));
     await fc.assert(
       fc.property(anyNetworks, luck, ({ host, local: networks }, chances) => {
         const wanted = hostRules(host, networks);

@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import * as fc from "fast-check";
 import { planTransaction } from "../../../kernel/nft/nft-plan.ts";
 import { type Chain, chain, type ElementSet, type Ruleset } from "../../../kernel/nft/ruleset.ts";
-import { nextOf } from "../testing/endless.ts";
+import { endless, nextOf } from "../testing/endless.ts";
 import { runTransaction } from "../testing/fake-nft.ts";
 import { type Damage, damagedRuleset, mapsTakenForSets } from "../testing/nft-arbitraries.ts";
 import {
@@ -134,7 +134,7 @@ describe("damaged rules of virtual IPs", () => {
   it("are repaired by the two steps", async () => {
     const anyLive = fc.uniqueArray(fc.integer({ min: 11, max: 16 }), { maxLength: 4 });
     const anyBytes = fc.dictionary(fc.constantFrom("2", "3", "4"), anyLive);
-    const luck = fc.iterator(fc.constantFrom<Damage>("lost", "changed", "kept", "kept"));
+    const luck = endless(fc.constantFrom<Damage>("lost", "changed", "kept", "kept"));
     await fc.assert(
       fc.property(anyBytes, luck, (services, chances) => {
         const virtualIPs = Object.entries(services).flatMap(([byte, live]) =>

@@ -13,7 +13,7 @@ import {
   makeService,
   makeView,
 } from "../testing/datapath-views.ts";
-import { nextOf } from "../testing/endless.ts";
+import { endless, nextOf } from "../testing/endless.ts";
 import { runPlan } from "../testing/fake-kernel.ts";
 import { mapsTakenForSets } from "../testing/nft-arbitraries.ts";
 import { isEmpty, plan, sizeOf, startsEncrypting } from "./kernel-plan.ts";
@@ -144,7 +144,7 @@ describe("a plan", () => {
   });
 
   it("repairs any deletions in one step", async () => {
-    const damage = fc.iterator(fc.constantFrom(true, false, false));
+    const damage = endless(fc.constantFrom(true, false, false));
     await fc.assert(
       fc.property(anyView, damage, (view, isLost) => {
         const wanted = stateOf(view);
@@ -157,7 +157,7 @@ describe("a plan", () => {
   });
 
   it("repairs any changes and deletions in one step", async () => {
-    const damage = fc.iterator(fc.constantFrom(true, false, false));
+    const damage = endless(fc.constantFrom(true, false, false));
     await fc.assert(
       fc.property(anyView, damage, damage, (view, isLost, isChanged) => {
         const wanted = stateOf(view);

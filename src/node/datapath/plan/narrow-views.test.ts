@@ -11,7 +11,7 @@ import {
   makeService,
   makeView,
 } from "../testing/datapath-views.ts";
-import { nextOf } from "../testing/endless.ts";
+import { endless, nextOf } from "../testing/endless.ts";
 import { type Plan, plan } from "./kernel-plan.ts";
 import { type Narrowed, narrow } from "./narrow-views.ts";
 import { ServiceIndex } from "./service-index.ts";
@@ -65,7 +65,7 @@ test("also when some services stay as they are", async () => {
   const anyChange = fc.record({
     from: anyViewOfTheSameMesh,
     to: anyViewOfTheSameMesh,
-    stays: fc.iterator(fc.boolean()),
+    stays: endless(fc.boolean()),
   });
   await fc.assert(
     fc.property(anyChange, ({ from, to, stays }) => {
@@ -85,7 +85,7 @@ test("also with an index that has followed every view before", async () => {
   const anyLife = fc.array(
     fc.record({
       to: fc.oneof(anyViewOfTheSameMesh, anyView),
-      stays: fc.iterator(fc.boolean()),
+      stays: endless(fc.boolean()),
     }),
     { minLength: 2, maxLength: 6 },
   );

@@ -14,7 +14,7 @@ import {
 } from "../../../shared/mesh/mesh.ts";
 import type { HostFacts } from "../desired/host-facts.ts";
 import type { MeshView } from "../desired/mesh-view.ts";
-import { nextOf } from "./endless.ts";
+import { endless, nextOf } from "./endless.ts";
 
 export const SUBNET6 = "fd5a:9c3e:71b2::/64";
 
@@ -184,7 +184,7 @@ export const anyView: fc.Arbitrary<MeshView> = fc
     services: fc.array(anyService, { maxLength: SERVICES_MAX }),
     hostPorts: fc.uniqueArray(anyHostPort, { maxLength: 2, selector: keyOfPort }),
     peers: fc.subarray([2, 3, 4, NODES_MAX]),
-    reserved: fc.iterator(fc.boolean()),
+    reserved: endless(fc.boolean()),
     links: fc.subarray([10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20]),
     vni: fc.constantFrom(4096, 4097),
     dataPathPort: fc.constantFrom(4789, 7789),
