@@ -59,6 +59,8 @@ describe("make cluster without Debian's tools", { skip: skip ?? false }, () => {
     const output = await laptop.sh(MAKE);
     const architecture = await n1.sh("dpkg --print-architecture");
     assert.match(await packages(), new RegExp(`^\\S+_${architecture}\\.deb\\n$`));
+    // The container has no micromamba, so the package has npm's Node.js.
+    assert.match(await n1.sh("dpkg --status weft"), /^Depends:.* libatomic1,/m);
     await laptop.sh(/docker context create .*/.exec(output)?.[0] ?? assert.fail(output));
     assert.match(await laptop.sh("docker node ls"), /n1 +Ready +Active +Leader/);
     const [path] = /export PATH=.*/.exec(output) ?? assert.fail(output);
