@@ -212,8 +212,8 @@ export class Usage {
       this.#unreadable.set(id, `${kind} ${id}: cannot be read: ${messageOf(error)}`);
     }
     for (const [networkID, address] of uses.addresses ?? []) {
-      const used = this.#addresses.get(networkID) ?? new Map<number, number>();
-      this.#addresses.set(networkID, used.set(address, (used.get(address) ?? 0) + 1));
+      const used = this.#addresses.getOrInsertComputed(networkID, () => new Map());
+      used.set(address, (used.get(address) ?? 0) + 1);
     }
     for (const port of uses.avoided ?? []) {
       this.#avoided.set(port, (this.#avoided.get(port) ?? 0) + 1);

@@ -55,9 +55,7 @@ export class NewUsers {
   add(task: Task): void {
     for (const { name } of followedVolumesOf(task)) {
       const key = `${task.nodeID} ${name}`;
-      const users = this.#byCopy.get(key) ?? [];
-      users.push(task);
-      this.#byCopy.set(key, users);
+      this.#byCopy.getOrInsert(key, []).push(task);
     }
   }
 

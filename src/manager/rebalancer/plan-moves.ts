@@ -86,7 +86,7 @@ class Planner {
       const task = movableTaskOf(this.#snapshot, service, wanted);
       const info = this.#infos.get(task?.nodeID ?? "");
       if (task === undefined || info === undefined) continue;
-      listIn(tasks, info).push(task);
+      tasks.getOrInsert(info, []).push(task);
       last = task;
     }
     if (last === undefined) return undefined;
@@ -110,7 +110,7 @@ class Planner {
   *#evenOutNodes(candidates: readonly Candidate[]): InParts<void> {
     const untried = new Map<NodeInfo, Candidate[]>();
     for (const candidate of candidates) {
-      for (const info of candidate.tasks.keys()) listIn(untried, info).push(candidate);
+      for (const info of candidate.tasks.keys()) untried.getOrInsert(info, []).push(candidate);
     }
     while (untried.size > 0) {
       const [from, here] = [...untried].reduce((a, b) => (b[0].tasks > a[0].tasks ? b : a));
@@ -137,11 +137,11 @@ class Planner {
   }
 
   #move({ spread, tasks }: Candidate, from: NodeInfo, to: NodeInfo): void {
-    const here = listIn(tasks, from);
+    const here = tasks.getOrInsert(from, []);
     const task = here.pop() as Task;
     if (here.length === 0) tasks.delete(from);
     // It is the last one there to be chosen again.
-    listIn(tasks, to).unshift(spread.move(task, to));
+    tasks.getOrInsert(to, []).unshift(spread.move(task, to));
     const { id: serviceID, spec } = spread.service;
     const nodes = { from: from.node.id, to: to.node.id };
     this.#moves.push({ serviceID, serviceName: spec.name, slot: task.slot ?? 0, ...nodes });
@@ -167,10 +167,4 @@ class Planner {
     this.#work = 0;
     return true;
   }
-}
-
-function listIn<K, V>(lists: Map<K, V[]>, key: K): V[] {
-  const list = lists.get(key) ?? [];
-  lists.set(key, list);
-  return list;
 }

@@ -32,8 +32,7 @@ export function nestedRoutes(
       const names = [host, wildcardOver(host)];
       const outer = names.flatMap((name) => above.flatMap((at) => owners.get(name + at) ?? []));
       for (const index of new Set(outer)) {
-        const own = entries.get(index) ?? new Map<string, string>();
-        entries.set(index, own);
+        const own = entries.getOrInsertComputed(index, () => new Map());
         for (const prefix of above.slice(1)) own.set(`${index}:${host}${prefix}?`, NESTED.above);
         own.set(`${index}:${host}${prefixes.at(-1)}`, NESTED.route);
       }

@@ -96,8 +96,8 @@ export class LogReader {
   }
 
   #remember({ source, taskID, time }: LogLine): void {
-    const tasks = this.#last.get(source) ?? new Map<string, string>();
-    this.#last.set(source, tasks.set(taskID, time));
+    const tasks = this.#last.getOrInsertComputed(source, () => new Map());
+    tasks.set(taskID, time);
     if (tasks.size > TASKS_PER_SOURCE_MAX) tasks.delete(tasks.keys().next().value ?? "");
   }
 

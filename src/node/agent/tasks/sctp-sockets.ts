@@ -40,8 +40,7 @@ export function decodeSCTP(endpoints: string, associations: string): SCTPSockets
     const remote = words[words.indexOf(ARROW) + 1] ?? "";
     if (isLoopback(remote)) continue;
     const port = Number(words[PORT]);
-    const remotes = open.get(port) ?? new Set();
-    open.set(port, remotes.add(`${remote}/${words[REMOTE_PORT]}`));
+    open.getOrInsertComputed(port, () => new Set()).add(`${remote}/${words[REMOTE_PORT]}`);
   }
   return { served, bound, associations: open };
 }

@@ -142,8 +142,7 @@ export function decodeSockets(
       if (isServer) serve(protocol, localPort, socket.localAddress);
       if (protocol === "udp" && socket.unreadBytes > 0) unread.add(localPort);
       if (protocol === "tcp" && isConnection(socket) && !isLoopback(socket.remoteAddress)) {
-        const ends = connections.get(localPort) ?? new Set();
-        connections.set(localPort, ends.add(socket.remote));
+        connections.getOrInsertComputed(localPort, () => new Set()).add(socket.remote);
       }
     }
   }

@@ -63,8 +63,9 @@ function endpointsIn({ sets }: Table): ReadonlyMap<string, ReadonlyMap<string, s
       const [[port, choice = ""], [address = ""]] = [key.split(" . "), target.split(" . ")];
       const number = priorityOf(choice) - FIRST_CHOICE;
       const service = sharerKey(protocol, Number(port), Math.floor(number / CHOICES_PER_SHARER));
-      const own = found.get(service) ?? new Map<string, string>();
-      found.set(service, own.set(choiceOf(number % CHOICES_PER_SHARER), address));
+      found
+        .getOrInsertComputed(service, () => new Map())
+        .set(choiceOf(number % CHOICES_PER_SHARER), address);
     }
   }
   return found;

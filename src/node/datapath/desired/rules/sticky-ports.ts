@@ -58,8 +58,7 @@ export class StickyPorts {
   add(port: MeshPort, family: Family, choice: TaskChoice): void {
     const group = this.#groups.get(choice) ?? this.#addGroup(groupNamedAfter(port, family), choice);
     const name = groupsMap(port.protocol, family);
-    const ports = this.#ports.get(name) ?? new Map<string, string>();
-    this.#ports.set(name, ports.set(`${port.publishedPort}`, group));
+    this.#ports.getOrInsertComputed(name, () => new Map()).set(`${port.publishedPort}`, group);
   }
 
   sets(): [string, ElementSet][] {

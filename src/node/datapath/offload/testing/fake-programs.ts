@@ -60,8 +60,6 @@ export class FakePrograms implements Programs {
 
   #mapOf(map: number): Map<string, string> {
     const name = this.#names[map] ?? "";
-    const found = this.maps.get(name) ?? new Map<string, string>();
-    this.maps.set(name, found);
-    return found;
+    return this.maps.getOrInsertComputed(name, () => new Map());
   }
 }
