@@ -84,7 +84,7 @@ fetch_module() {
 }
 
 # conda-forge's build, or else npm's. A draft has the one that this checkout runs on.
-# Only npm's build needs a library that minimal systems lack.
+# npm's build needs libatomic, which minimal systems lack.
 add_node() {
   nodejs=$cache/$architecture/nodejs
   if [ -z "$draft" ]; then

@@ -316,7 +316,7 @@ function upgradeHead(request: IncomingMessage, url: string): string {
   return `${lines.join("\r\n")}\r\n\r\n`;
 }
 
-/** Node.js has removed the framing of a chunked body, which the forwarded headers still announce. */
+/** Node.js delivers a chunked body without its framing. The forwarded headers announce chunks, so this adds it again. */
 function bodyAsSent(request: IncomingMessage): Readable {
   if (request.headers["transfer-encoding"] === undefined) return request;
   const toChunk = (part: Buffer): Buffer =>
