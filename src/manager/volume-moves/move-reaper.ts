@@ -6,6 +6,7 @@ import type { UnusableCopy, VolumeMove } from "../../shared/cluster/objects.ts";
 import { hasVolume } from "../../shared/cluster/volumes/local-volumes.ts";
 import { putMarks, unusableCopies, volumeMoves } from "../local-volumes/move-marks.ts";
 import { isSameHost } from "../local-volumes/rejoined-hosts.ts";
+import { putSpare } from "../local-volumes/volume-claim-writes.ts";
 import { claimsOn } from "../local-volumes/volume-claims.ts";
 import type { Snapshot, Store, Transaction } from "../store/store.ts";
 import { isPlaced, usersOn } from "./move-users.ts";
@@ -75,14 +76,21 @@ export class MoveReaper implements Startable {
       log.warn("ending an interrupted move", { volumes: move.volumes.join(), phase: move.phase });
       endMove(tx, move.id);
     }
-    putMarks(
-      tx,
-      unusableCopies(tx).filter((copy) => !isObsolete(tx, copy)),
-    );
+    endObsoleteMarks(tx);
     this.#timer?.cancel();
     if (moves.length > 0)
       this.#timer = clock.timer("volume move", LOOK_MS, () => this.#reconciler.markDirty());
   }
+}
+
+function endObsoleteMarks(tx: Transaction): void {
+  const obsolete = unusableCopies(tx).filter((copy) => isObsolete(tx, copy));
+  putMarks(
+    tx,
+    unusableCopies(tx).filter((copy) => !obsolete.includes(copy)),
+  );
+  // The earlier node of a reinstalled host still lists the copy. Without its mark, it would seem to have writes of its own.
+  for (const { volume, place } of obsolete) putSpare(tx, volume, place.nodeID);
 }
 
 /** A claim on a stale copy shows that a task has run there. That copy then has the newest writes, and `weft why` warns. */
