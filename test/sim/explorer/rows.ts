@@ -12,8 +12,8 @@ export class Rows {
   readonly #cluster: ExploredCluster;
   #acknowledged: number[] = [];
   #lastNodeID = "";
-  /** The time of the last event at which a node listed the volume. */
-  #listedAt = "";
+  /** Whether a node listed the volume at the last event. */
+  #wasListed = false;
 
   constructor(cluster: ExploredCluster) {
     this.#cluster = cluster;
@@ -59,15 +59,14 @@ export class Rows {
     );
   }
 
-  /** If the managers learn together of the removal of the service and of its volume, the user wants a fresh start. */
+  /** A user who removes first the service and then its volume wants a fresh start. In the other order, the task waits. */
   noteListing(snapshot: Snapshot): void {
-    const { now } = this.#cluster;
     const isListed = snapshot
       .list("node")
       .some(({ description }) => description?.localVolumes?.length);
-    if (isListed) this.#listedAt = now;
-    else if (this.#listedAt === now && this.#cluster.service(snapshot).createdAt === now)
-      this.#acknowledged = [];
+    const isNew = this.#cluster.service(snapshot).createdAt === this.#cluster.now;
+    if (this.#wasListed && !isListed && isNew) this.#acknowledged = [];
+    this.#wasListed = isListed;
   }
 
   get #stays(): boolean {
