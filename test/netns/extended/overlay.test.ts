@@ -359,6 +359,38 @@ describe("overlay networks", { skip: whyNot() }, () => {
     assert.equal(await ask("b1", "10.0.1.5", { protocol: "udp", from }), "c2 10.0.1.12");
   });
 
+  it("a connection that is earlier than its virtual IP succeeds, and no other container gets its first SYN", async () => {
+    const addresses = ["10.0.1.18", "fd00:1::18"];
+    const early = await overlays.start({ name: "early1", host: "h1", vni: ONE, addresses });
+    // The kernel would give up on a neighbour after three seconds, and a busy machine may take longer.
+    const patience = ["ipv4", "ipv6"].map((ip) => `net.${ip}.neigh.eth0.mcast_solicit=600`);
+    await inNamespace(early.namespace, ["sysctl", "-qw", ...patience]);
+    const strays = `chain own { type filter hook ingress device eth0 priority 0; ether saddr ${macOf("10.0.1.18")} tcp dport 80 counter; }`;
+    const sibling = overlays.place("a1").namespace;
+    await inNamespace(sibling, ["nft", `table netdev strays { ${strays}; }`]);
+    // At first the container has no rules at all. Then it lacks only this virtual IP, as if it had joined another network.
+    for (const virtualIPs of [
+      ["10.0.1.7", "fd00:1::7"],
+      ["10.0.1.8", "fd00:1::8"],
+    ]) {
+      const asked = Promise.all(virtualIPs.map((address) => ask("early1", address)));
+      const areQueued = async () => {
+        const listed = await inNamespace(
+          early.namespace,
+          "ip neigh show nud incomplete".split(" "),
+        );
+        return virtualIPs.every((address) => listed.includes(`${address} `));
+      };
+      await until(areQueued, { what: "the SYNs to wait for their neighbours" });
+      overlays.serve(ONE, virtualIPs, "c2");
+      await overlays.apply();
+      assert.deepEqual(await asked, ["c2 10.0.1.18", "c2 fd00:1::18"]);
+    }
+    assert.match(await inNamespace(sibling, ["nft", "list table netdev strays"]), /packets 0 /);
+    await overlays.end("early1");
+    await overlays.apply();
+  });
+
   it("a draining endpoint keeps its connections and gets no new ones, and a removed one resets them", async () => {
     const client = overlays.place("b1");
     const udp = { protocol: "udp", from: 5_301 } as const;

@@ -47,12 +47,13 @@ export async function cleanUpByWalks(
   wanted: readonly VirtualIP[],
 ): Promise<void> {
   if (notes.length === 0) return;
+  const early = endpointsFor("forget", notes);
+  await kernel.dropUnresolved(early);
   const conntrack = await kernel.conntrack();
   if (notes.some(({ action }) => action === "retire")) {
     const live = liveEndpoints(wanted, notes);
     await conntrack.reviewUDP("all", (flow) => verdictInContainer(flow, live));
   }
-  const early = endpointsFor("forget", notes);
   await conntrack.forget(early.map((address) => ({ kind: "unforwarded-to", address })));
   await conntrack.release(endpointsFor("release", notes));
   const done = notes.filter(({ kind }) => kind !== "direct");

@@ -57,8 +57,7 @@ export async function makeUnreachable(
   kernel: SandboxKernel,
   lost: readonly string[],
 ): Promise<void> {
-  const used = usedAmong(kernel, lost);
-  if (used.length > 0) await kernel.forgetNeighbours(used);
+  await kernel.forgetNeighbours(usedAmong(kernel, lost));
 }
 
 /** A container that has never used these addresses costs one lookup for each. */

@@ -8,8 +8,10 @@ import { ElementSocket } from "../../../kernel/nft/element-socket.ts";
 import { nftIn } from "../../../kernel/nft/open-nft.ts";
 import type { Table } from "../../../kernel/nft/ruleset.ts";
 import type { SocketEnds } from "../../../kernel/packets/raw-packet.ts";
-import { removeFromNetwork } from "../../../kernel/routes/change-network.ts";
+import { changeNetwork, removeFromNetwork } from "../../../kernel/routes/change-network.ts";
 import { listLearnedNeighbours } from "../../../kernel/routes/list-network.ts";
+import type { NetworkChange } from "../../../kernel/routes/network-change.ts";
+import type { Neighbour } from "../../../kernel/routes/network-objects.ts";
 import type { SocketPhase } from "../../../kernel/sockets/socket-diag.ts";
 import { abortConnectsTo, tcpSocketsTo } from "../../../kernel/sockets/tcp-connections.ts";
 import { isNamespace, whenNamespace } from "../../../kernel/system/namespace-file.ts";
@@ -17,6 +19,9 @@ import { readContainerTable } from "../tasks/container-tables.ts";
 import { type Unanswered, unansweredIn } from "../unanswered/unanswered.ts";
 import type { ElementLookup, SandboxStep } from "./sandbox-messages.ts";
 import { SANDBOX_TABLE } from "./sandbox-rules.ts";
+
+/** IEEE 802.1D reserves this address for pause frames. A bridge drops them, so no other container gets them. */
+const DROPPED_MAC = "01:80:c2:00:00:01";
 
 export interface SandboxAccess {
   /** Whether the namespace exists. */
@@ -41,6 +46,11 @@ export interface SandboxKernel {
   abortConnectsTo(addresses: readonly string[]): Promise<void>;
   /** The kernel has to ask for the MAC addresses of these addresses again. */
   forgetNeighbours(addresses: readonly string[]): Promise<void>;
+  /**
+   * Drops the packets that wait for the MAC addresses of these addresses, and their senders get no error. TCP does not
+   * repeat a SYN while it waits there, and `connect` fails when the kernel gives up.
+   */
+  dropUnresolved(addresses: readonly string[]): Promise<void>;
   closeSockets(): void;
 }
 
@@ -75,11 +85,20 @@ function kernelOf(path: string): SandboxKernel {
     tcpSocketsTo: (addresses, phase) => tcpSocketsTo(path, addresses, phase),
     abortConnectsTo: (addresses) => abortConnectsTo(path, addresses),
     async forgetNeighbours(addresses) {
-      const forgotten = new Set(addresses);
-      const deletions = (await listLearnedNeighbours(path))
-        .filter(({ address }) => forgotten.has(address))
-        .map(({ device, address }) => ({ kind: "neighbour.delete", device, address }) as const);
+      const deletions = (await neighboursAmong(path, addresses)).map(
+        ({ device, address }) => ({ kind: "neighbour.delete", device, address }) as const,
+      );
       await removeFromNetwork(deletions, path);
+    },
+    async dropUnresolved(addresses) {
+      // A deletion alone would report the addresses as unreachable.
+      const changes = (await neighboursAmong(path, addresses))
+        .filter(({ mac }) => mac === undefined)
+        .flatMap(({ device, address }): NetworkChange[] => [
+          { kind: "neighbour.replace", device, address, mac: DROPPED_MAC },
+          { kind: "neighbour.delete", device, address },
+        ]);
+      await changeNetwork(changes, path);
     },
     closeSockets() {
       socket?.close();
@@ -88,4 +107,13 @@ function kernelOf(path: string): SandboxKernel {
       conntrack = undefined;
     },
   };
+}
+
+async function neighboursAmong(
+  path: string,
+  addresses: readonly string[],
+): Promise<readonly Neighbour[]> {
+  if (addresses.length === 0) return [];
+  const asked = new Set(addresses);
+  return (await listLearnedNeighbours(path)).filter(({ address }) => asked.has(address));
 }

@@ -1,7 +1,7 @@
 /**
  * Writes the virtual IPs of this node's containers into their network namespaces. Each container gets only the services
  * of its own networks, and only changes are written. A starting container gets its rules as soon as its namespace
- * exists, which is before its program runs.
+ * exists, which is usually before its program runs.
  */
 
 import type { Clock, Timer } from "../../../base/clock.ts";
@@ -330,6 +330,8 @@ export class Sandboxes {
     await this.#letOthersCommit();
     try {
       const known = [found.rules, plan.applied.rules].flatMap(knownOf);
+      // A SYN from before the rules may have no conntrack entry, so no note leads to it.
+      if (found.notes === undefined) await kernel.dropUnresolved(known);
       const outdated =
         found.notes === undefined
           ? outdatedAmong(await noteEarlierFlows(kernel, known), wanted)

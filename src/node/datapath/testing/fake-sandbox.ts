@@ -105,6 +105,7 @@ export class FakeSandbox implements SandboxKernel {
 
   /** The fake has no neighbours. */
   async forgetNeighbours(): Promise<void> {}
+  async dropUnresolved(): Promise<void> {}
 
   closeSockets(): void {
     this.hasOpenSockets = false;
