@@ -151,6 +151,26 @@ describe("a task on its node", () => {
     assert.deepEqual(node.datapath.last?.localLinks, [{ address: "10.0.0.1", link: "wv10.0.0.1" }]);
   });
 
+  it("may start in an overlay network only when the kernel has its rules", async () => {
+    const node = await makeNode().start();
+    const lan = makeOverlay();
+    node.agent.onMesh(withOverlays(makeMesh(1), lan));
+    node.keeper.join("10.0.0.1");
+    await node.settle();
+    node.datapath.broken = true;
+    node.keeper.join("10.0.1.5", lan.vni);
+    await node.settle();
+    assert.deepEqual(node.keeper.confirmed, []);
+    node.datapath.broken = false;
+    for (const revision of [2, 3]) {
+      node.agent.onMesh(withOverlays(makeMesh(revision), lan));
+      await node.settle();
+    }
+    node.keeper.join("10.0.1.6", lan.vni);
+    await node.settle();
+    assert.deepEqual(node.keeper.confirmed, [["10.0.1.5"], ["10.0.1.5", "10.0.1.6"]]);
+  });
+
   it("asks the Engine nothing when only the mesh has changed", async ({ mock }) => {
     const node = await makeNode().start();
     node.agent.onMesh(makeMesh(1));

@@ -10,7 +10,13 @@ import { Reconciler, type Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import { Serial } from "../../base/serial.ts";
 import type { Engine } from "../engine/engine.ts";
-import type { KeeperClient, KeeperEvent, PortRequest, PortResult } from "../keeper/protocol.ts";
+import type {
+  KeeperClient,
+  KeeperEndpoint,
+  KeeperEvent,
+  PortRequest,
+  PortResult,
+} from "../keeper/protocol.ts";
 import { reservationKey } from "../keeper/protocol.ts";
 import { Backoff } from "./backoff.ts";
 import type { FactsOf } from "./facts.ts";
@@ -40,6 +46,8 @@ export class KeeperLink implements Startable {
   #requested: string | undefined;
   /** The last address for probes that the running keeper has got. */
   #probes: { readonly address: string | undefined } | undefined;
+  /** The endpoints of the last confirmation. */
+  #confirmed: ReadonlySet<string> = new Set();
   readonly #portCalls = new Serial();
   readonly #names: NamePublisher;
   readonly #nameCalls = new Serial();
@@ -81,6 +89,19 @@ export class KeeperLink implements Startable {
   /** Resolves when the keeper answers with the names of these sets and no others. One call runs at a time. */
   publishNames(sets: () => readonly NameSet[]): Promise<void> {
     return this.#nameCalls.run(() => this.#names.publish(sets()));
+  }
+
+  /** Lets the containers of these endpoints start. Never rejects, because the keeper's wait has a limit. */
+  async confirmEndpoints(endpoints: readonly KeeperEndpoint[]): Promise<void> {
+    const { keeper, log } = this.#components;
+    const endpointIDs = endpoints
+      .filter(({ state, vni }) => state === "joined" && vni !== undefined)
+      .map(({ endpointID }) => endpointID);
+    if (endpointIDs.every((id) => this.#confirmed.has(id))) return;
+    this.#confirmed = new Set(endpointIDs);
+    await keeper
+      .confirmEndpoints(endpointIDs)
+      .catch((error: unknown) => log.debug("the keeper gets no confirmation", { error }));
   }
 
   /** Never rejects. Without that listener the node works as before, and never counts as hung. */

@@ -79,6 +79,10 @@ export class HTTPKeeperClient implements KeeperClient {
     await this.#call({ method: "POST", path: "/records", body: records });
   }
 
+  async confirmEndpoints(endpointIDs: readonly string[]): Promise<void> {
+    await this.#call({ method: "PUT", path: "/applied-endpoints", body: { endpointIDs } });
+  }
+
   async expectStop(sandboxKey: string): Promise<void> {
     await this.#call({ method: "POST", path: "/expected-stop", body: { sandboxKey } });
   }

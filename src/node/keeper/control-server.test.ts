@@ -7,9 +7,11 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { InvalidParameterError, UnavailableError } from "../../base/errors.ts";
 import { silentLogger } from "../../base/logger.ts";
+import { FakeClock } from "../../base/testing/fake-clock.ts";
 import { HTTPKeeperClient } from "./client.ts";
 import { ControlServer } from "./control-server.ts";
 import type { NameSetChange } from "./dns/name-sets.ts";
+import { AppliedEndpoints } from "./plugin/applied-endpoints.ts";
 import type { KeeperStatus, PortRequest, PortResult } from "./protocol.ts";
 
 const STATUS: KeeperStatus = {
@@ -37,6 +39,7 @@ class Rig implements AsyncDisposable {
   readonly kept: (readonly string[])[] = [];
   /** `reservePorts` waits for this promise. */
   gate: Promise<void> = Promise.resolve();
+  readonly applied = new AppliedEndpoints({ clock: new FakeClock(), log: silentLogger });
   stopped = 0;
   endsOnStop = false;
   readonly control = new ControlServer({
@@ -52,6 +55,7 @@ class Rig implements AsyncDisposable {
     addresses: { held: [], hold: async () => {} },
     restore: async () => {},
     expectStop: () => {},
+    applied: this.applied,
     probes: { listenAt: async () => {} },
     signals: { follow: async () => [] },
     handOver: async (command) => void this.commands.push(command),
@@ -108,6 +112,21 @@ test("a reader gets the whole state at once, then each change, until its signal 
   assert.deepEqual((await events.next()).value, { kind: "endpoints", endpoints: [] });
   abort.abort();
   assert.equal((await events.next()).done, true);
+});
+
+test("a container waits while a reader is connected, until its endpoint is confirmed", async () => {
+  await using rig = await Rig.create();
+  await rig.applied.untilApplied("before");
+  const abort = new AbortController();
+  await rig.client.events(abort.signal).next();
+  const started: string[] = [];
+  const waits = ["one", "two"].map((id) =>
+    rig.applied.untilApplied(id).then(() => started.push(id)),
+  );
+  await rig.client.confirmEndpoints(["two"]);
+  assert.deepEqual(started, ["two"]);
+  abort.abort();
+  await Promise.all(waits);
 });
 
 test("a reader that keeps up gets all events, however long they are", async () => {

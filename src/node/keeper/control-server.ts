@@ -23,6 +23,7 @@ import {
   unlessEmpty,
 } from "./json-fields.ts";
 import { decodePorts } from "./keeper-state.ts";
+import type { AppliedEndpoints } from "./plugin/applied-endpoints.ts";
 import { decodeRecords } from "./plugin/restore.ts";
 import { type ProbeListener } from "./probe-listener.ts";
 import type { KeeperEvent, KeeperStatus, PortRequest, PortResult } from "./protocol.ts";
@@ -43,6 +44,7 @@ export interface ControlServerComponents {
   readonly keepNames: (sets: readonly string[]) => Promise<void>;
   readonly restore: (records: PluginRecords) => Promise<void>;
   readonly expectStop: (sandboxKey: string) => void;
+  readonly applied: Pick<AppliedEndpoints, "confirm" | "noteDaemon">;
   readonly probes: Pick<ProbeListener, "listenAt">;
   readonly signals: Pick<SignalLog, "follow">;
   readonly addresses: Pick<AddressHolder, "held" | "hold">;
@@ -75,6 +77,10 @@ export class ControlServer {
     },
     "POST /records": async (body, response) => {
       await this.#components.restore(decodeRecords(body));
+      sendJSON(response, 200, {});
+    },
+    "PUT /applied-endpoints": (body, response) => {
+      this.#components.applied.confirm(decode(list(text), body["endpointIDs"], "endpointIDs"));
       sendJSON(response, 200, {});
     },
     "POST /expected-stop": (body, response) => {
@@ -139,11 +145,16 @@ export class ControlServer {
   }
 
   #startEvents(response: ServerResponse): void {
-    const { ports, endpoints } = this.#components.status();
+    const { status, applied } = this.#components;
+    const { ports, endpoints } = status();
     response.writeHead(200, { "Content-Type": "application/jsonl" });
     response.write(lineOf({ kind: "ports", ports }) + lineOf({ kind: "endpoints", endpoints }));
     this.#readers.add(response);
-    response.on("close", () => this.#readers.delete(response));
+    applied.noteDaemon(true);
+    response.on("close", () => {
+      this.#readers.delete(response);
+      applied.noteDaemon(this.#readers.size > 0);
+    });
   }
 }
 

@@ -22,6 +22,7 @@ import { ZoneServers } from "./dns/zone-servers.ts";
 import { Predecessor, Successor } from "./keeper-handover.ts";
 import type { KeeperState } from "./keeper-state.ts";
 import { cleanLinks } from "./links.ts";
+import { AppliedEndpoints } from "./plugin/applied-endpoints.ts";
 import { LastBytes, readTCPTables } from "./plugin/last-bytes.ts";
 import { Plugin } from "./plugin/plugin.ts";
 import { createPluginServer } from "./plugin/plugin-server.ts";
@@ -120,6 +121,7 @@ export class Keeper implements Startable {
     const signalsFile = join(init.dataDir, "keeper", "signals.json");
     this.#signals = new SignalLog({ clock, log, path: signalsFile });
     const lastBytes = new LastBytes({ clock, readTables: readTCPTables });
+    const applied = new AppliedEndpoints({ clock, log });
     const { promise, resolve } = Promise.withResolvers<void>();
     this.stopRequested = promise;
     this.#control = new ControlServer({
@@ -143,6 +145,7 @@ export class Keeper implements Startable {
         if (endpoints.some((one) => one.sandboxKey === sandboxKey))
           lastBytes.expectStop(sandboxKey);
       },
+      applied,
       probes: this.#probes,
       signals: this.#signals,
       addresses: this.#addresses,
@@ -153,6 +156,7 @@ export class Keeper implements Startable {
     const plugin = new Plugin({
       states: this.#states,
       onEndpoints: (state) => this.#containerNames.follow(state),
+      afterJoin: (endpointID) => applied.untilApplied(endpointID),
       beforeLeave: (sandboxKey) => lastBytes.untilDelivered(sandboxKey),
     });
     const answer = (request: PluginRequest) => plugin.answer(request);

@@ -114,6 +114,8 @@ export interface KeeperClient {
   keepNames(sets: readonly string[]): Promise<void>;
   /** Adds the networks and endpoints that the keeper lacks. */
   restore(records: PluginRecords): Promise<void>;
+  /** Names all overlay endpoints that have their rules. Starting containers wait for it while `events` has a reader. */
+  confirmEndpoints(endpointIDs: readonly string[]): Promise<void>;
   /** Announces the stop of the container with this sandbox. It then keeps its links until its clients have its last bytes. */
   expectStop(sandboxKey: string): Promise<void>;
   /**

@@ -385,6 +385,37 @@ describe("the keeper beside an Engine", { skip }, () => {
   });
 });
 
+test("from Engine 28 on, a container in an overlay network waits for a connected daemon", {
+  skip,
+}, async () => {
+  await using lab = await Lab.create({
+    hosts: 2,
+    clients: 0,
+    images: ["busybox"],
+    engines: "mixed",
+  });
+  const check = async (host: Host) => {
+    const keeper = new KeeperHost(host);
+    await keeper.start();
+    await keeper.createNetwork("ingress", ...SUBNET);
+    await keeper.createOverlay("app", 4_097, "--subnet", "10.0.1.0/24");
+    const run = (place: readonly string[]) =>
+      host.engineOk(["run", "--rm", ...place, "busybox", "true"]);
+    const waits = () => keeper.log().split("starts before it has its virtual IPs").length - 1;
+    await run(at("10.0.1.5", "app"));
+    // This reader is a daemon that confirms nothing, so each wait reaches its limit.
+    const abort = new AbortController();
+    await keeper.client.events(abort.signal).next();
+    await run(at("10.255.0.5"));
+    assert.equal(waits(), 0, host.name);
+    await run(at("10.0.1.5", "app"));
+    abort.abort();
+    const version = await host.engineOk(["version", "--format={{.Server.Version}}"]);
+    assert.equal(waits(), Number.parseInt(version, 10) >= 28 ? 1 : 0, version);
+  };
+  await Promise.all(lab.hosts.map(check));
+});
+
 /** Rules like those of the mesh. With them the keeper's gate is open. */
 const RULES = `${OPEN_GATE}table ip keepertest {
   chain output {

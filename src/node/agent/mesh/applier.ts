@@ -255,6 +255,7 @@ export class MeshApplier {
     facts.set("applied", { revision: view.revision, mesh, view });
     // A keeper that is away answers no names either. The next pass publishes them.
     if (named.status === "rejected") throw named.reason;
+    await link.confirmEndpoints(endpoints);
     return true;
   }
 

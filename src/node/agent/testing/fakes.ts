@@ -109,6 +109,14 @@ export class FakeKeeper implements KeeperClient {
     this.nameSets = sets;
   }
 
+  /** The endpoints' IDs of each call. */
+  readonly confirmed: (readonly string[])[] = [];
+
+  async confirmEndpoints(endpointIDs: readonly string[]): Promise<void> {
+    this.#check();
+    this.confirmed.push(endpointIDs);
+  }
+
   /** The sandboxes whose stop was announced. */
   readonly expectedStops: string[] = [];
 

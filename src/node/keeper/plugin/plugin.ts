@@ -4,6 +4,7 @@
  */
 
 import { isLink } from "../../../kernel/routes/links.ts";
+import { isNamespace } from "../../../kernel/system/namespace-file.ts";
 import type { PluginRecords } from "../../../shared/plugins/network-plugin.ts";
 import type { KeeperState } from "../keeper-state.ts";
 import { applyLinkEffect } from "../links.ts";
@@ -16,6 +17,8 @@ export interface PluginComponents {
   readonly states: StateKeeper;
   /** Resolves when the endpoints' containers are prepared. Their programs start only after that. */
   readonly onEndpoints: (state: KeeperState) => Promise<void>;
+  /** Resolves when this endpoint's container may use its overlay network. Other calls are answered meanwhile. */
+  readonly afterJoin: (endpointID: string) => Promise<void>;
   /** Resolves when this sandbox may lose a link. Other calls are answered meanwhile. */
   readonly beforeLeave: (sandboxKey: string) => Promise<void>;
 }
@@ -37,7 +40,7 @@ export class Plugin {
   }
 
   async answer(request: PluginRequest): Promise<Readonly<Record<string, unknown>>> {
-    const { states, onEndpoints, beforeLeave } = this.#components;
+    const { states, onEndpoints, afterJoin, beforeLeave } = this.#components;
     if (request.kind === "endpoint.leave") {
       const sandboxKey = states.current.endpoints.get(request.endpointID)?.sandboxKey;
       if (sandboxKey !== undefined) await beforeLeave(sandboxKey);
@@ -49,6 +52,11 @@ export class Plugin {
     });
     if (request.kind === "endpoint.join" || request.kind === "endpoint.leave") {
       await onEndpoints(states.current);
+    }
+    // Before version 28, the Engine creates a starting container's namespace only after this answer.
+    if (request.kind === "endpoint.join" && isNamespace(request.sandboxKey)) {
+      const isOverlay = states.current.endpoints.get(request.endpointID)?.vni !== undefined;
+      if (isOverlay) await afterJoin(request.endpointID);
     }
     return response;
   }
