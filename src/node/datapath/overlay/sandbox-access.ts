@@ -47,8 +47,8 @@ export interface SandboxKernel {
   /** The kernel has to ask for the MAC addresses of these addresses again. */
   forgetNeighbours(addresses: readonly string[]): Promise<void>;
   /**
-   * Drops the packets that wait for the MAC addresses of these addresses, and their senders get no error. TCP does not
-   * repeat a SYN while it waits there, and `connect` fails when the kernel gives up.
+   * Empties the queues of these unresolved neighbours, without an error for the senders. TCP does not repeat a SYN
+   * that is in such a queue, and `connect` fails when the kernel gives up on the neighbour.
    */
   dropUnresolved(addresses: readonly string[]): Promise<void>;
   closeSockets(): void;

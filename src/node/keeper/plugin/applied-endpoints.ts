@@ -15,7 +15,7 @@ export interface AppliedEndpointsComponents {
 
 export class AppliedEndpoints {
   readonly #components: AppliedEndpointsComponents;
-  /** One for each wait. It ends its wait if that is due. */
+  /** Each waiting container has a function here, which lets it start once its wait is over. */
   readonly #checks = new Set<() => void>();
   #applied: ReadonlySet<string> = new Set();
   #hasDaemon = false;
