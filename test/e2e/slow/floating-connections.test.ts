@@ -102,6 +102,7 @@ describe("connections to a floating address", { skip }, () => {
     await moveTo(away);
     await openTo(swarm.hosts);
     await away.cut();
+    own.defer(() => away.reconnect());
     await survive([away.name]);
     await openTo(others);
     await away.reconnect();

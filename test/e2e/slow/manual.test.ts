@@ -94,18 +94,18 @@ describe("the manual", { skip }, () => {
     await new Guide("start/overview.md", swarm.lab).finish();
   });
 
-  it("deploys an app with a database and HTTPS", async () => {
+  it("deploys an app with a database and HTTPS", async (t) => {
     const setOthers = async (availability: string) => {
       for (const node of ["n1", "n2"])
         await swarm.docker("node", "update", "--availability", availability, node);
     };
     // The data begins on n3, which is lost later.
     await setOthers("pause");
+    t.after(() => setOthers("active"));
     await new Guide("start/first-app.md", swarm.lab, {
       ...withIssuer,
       directory,
     }).finish();
-    await setOthers("active");
   });
 
   it("shows the README's deploy and published port", async () => {
