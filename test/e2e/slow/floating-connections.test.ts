@@ -22,6 +22,8 @@ import { Swarm } from "../../support/swarm.ts";
 
 const skip = (await labUnavailable()) ?? false;
 const ADDRESSES = [FLOATING, lanAddress(50).ipv6];
+/** Without the old holder, a UDP flow waits only 2 s for its move. test/netns/slow/floating-flows.test.ts covers that. */
+const TCP_KINDS = ["talks", "idle", "listens"] as const;
 /** The environment of a daemon under systemd, with a `systemctl` of the test. */
 const BY_SYSTEMD = { PATH: "/opt:/usr/sbin:/usr/bin:/sbin:/bin", NOTIFY_SOCKET: "/run/nobody" };
 const SYSTEMD_STOPS =
@@ -100,7 +102,7 @@ describe("connections to a floating address", { skip }, () => {
   test("connections survive the holder's loss of its network, and its return", async () => {
     const [others, away] = [[swarm.host(1), swarm.host(2)], swarm.host(3)];
     await moveTo(away);
-    await openTo(swarm.hosts);
+    await openTo(swarm.hosts, ADDRESSES, TCP_KINDS);
     await away.cut();
     own.defer(() => away.reconnect());
     await survive([away.name]);
@@ -125,7 +127,7 @@ describe("connections to a floating address", { skip }, () => {
           (await away.execOk(["nft", "list", "tables"])).match(/weft_delay_/g)?.length === 2;
         await until(hasNoticed, { what: `${away.name} to notice the cut` });
         // The returning node would balance a UDP flow again.
-        await openTo(others, ADDRESSES, ["talks", "idle", "listens"]);
+        await openTo(others, ADDRESSES, TCP_KINDS);
         for (const address of ADDRESSES) {
           const entry = [address, "lladdr", mac, "dev", "eth0", "nud", "reachable"];
           await swarm.client().execOk(["ip", "neighbour", "replace", ...entry]);
@@ -141,7 +143,7 @@ describe("connections to a floating address", { skip }, () => {
   test("connections to the other nodes' tasks survive the holder's death, and the next move", async () => {
     const [first, second, dead] = [swarm.host(1), swarm.host(2), swarm.host(3)];
     await moveTo(dead);
-    await openTo(swarm.hosts);
+    await openTo(swarm.hosts, ADDRESSES, TCP_KINDS);
     await dead.crash();
     await survive([dead.name]);
     const holder = await holderAmong([first, second], FLOATING);
