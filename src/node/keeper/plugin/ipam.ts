@@ -46,7 +46,7 @@ export function requestAddress({ poolID, address, gateway }: AddressRequest) {
   if (gateway && address === undefined) return { Address: NO_GATEWAY[family], Data: {} };
   if (address === undefined) {
     throw new InvalidParameterError(
-      `${NO_ADDRESS}: Weft's managers assign the addresses of this network, so only tasks of services can attach to it. Use another network for this container`,
+      `${NO_ADDRESS}: Weft's managers assign the addresses of this network, so the Engine alone cannot attach a container. Use Weft's socket and a network with --attachable`,
     );
   }
   if (!isWithin(address, subnet)) {

@@ -86,7 +86,7 @@ test("an address chosen by a manager is accepted, a missing one is refused, and 
     ask("/IpamDriver.RequestAddress", { PoolID: "10.255.0.0/16", ...body });
   assert.equal(address({ Address: "10.255.0.5" })["Address"], "10.255.0.5/32");
   assert.throws(() => address({ Address: "10.254.0.5" }), /not in subnet 10\.255\.0\.0\/16/);
-  assert.throws(() => address({ Address: "" }), /managers assign the addresses/);
+  assert.throws(() => address({ Address: "" }), /addresses.*Weft's socket.*--attachable/);
   const Options = { RequestAddressType: "com.docker.network.gateway" };
   assert.equal(address({ Address: "", Options })["Address"], "169.254.1.1/32");
   const PoolID = "fd5a:9c3e:71b2::/64";
