@@ -49,6 +49,25 @@ export function throttledPeriods(pid: number, containerID: string): number | und
 }
 
 /**
+ * Whether the kernel has killed a process of the container for lack of memory. False if `pid` has ended, or the host lacks
+ * the controller.
+ */
+export function hadMemoryKill(pid: number, containerID: string, root = "/"): boolean {
+  const read = (...path: string[]) => readFileSync(join(root, ...path), "latin1");
+  try {
+    const groups = groupsIn(read(`proc/${pid}/cgroup`), containerID);
+    const [controller, file] = groups.has("memory")
+      ? ["memory", "memory.oom_control"]
+      : ["", "memory.events"];
+    const group = groups.get(controller);
+    if (group === undefined) return false;
+    return fieldOf(read("sys/fs/cgroup", controller, group, file), "oom_kill") > 0;
+  } catch {
+    return false;
+  }
+}
+
+/**
  * The container's group by controller, "" for cgroup v2 (cgroups(7)). The Engine names it after the container's ID.
  * The process may be in a group below it, as systemd in a container is.
  */

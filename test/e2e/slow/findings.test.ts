@@ -65,6 +65,17 @@ describe("a node's findings", { skip: (await labUnavailable()) ?? false }, () =>
     }
   });
 
+  it("name a kill for lack of memory that no event has reported", async () => {
+    const { manager } = swarm;
+    const [task] = await swarm.create("unseen", ...LIMIT, ...shell("sleep 100000"));
+    await manager.stopDaemon();
+    const hungry = await manager.engine(["exec", task?.containerID ?? "", "tail", "/dev/zero"]);
+    await manager.startDaemon();
+    assert.equal(hungry.code, 137);
+    await shows("unseen", /a process of the task was killed at its memory limit/);
+    await swarm.remove("unseen");
+  });
+
   it("end when a slow program listens, also after a restart of the daemon", async () => {
     const script = `until test -e /go; do sleep 1; done; ${serve("80")}`;
     const [task] = await swarm.create("slow", "-p", "8085:80", ...shell(script));

@@ -134,6 +134,16 @@ export const TASKS: Features = {
     await n1.shows("weft why loud || true", /\*\*\*/);
   },
 
+  async "a node finds a kill at the memory limit while its daemon was stopped"(cluster) {
+    const { n1, n2 } = cluster;
+    await cluster.create("hungry", `--limit-memory 16M ${ON_N2} ${SLEEP}`);
+    await n2.sh("systemctl stop weft");
+    const hungry = await n2.run(["sh", "-c", `${IN_TASK} tail /dev/zero`]);
+    await n2.sh("systemctl start weft");
+    assert.equal(hungry.code, 137);
+    await n1.shows("weft why hungry || true", /a process of the task was killed at its memory/);
+  },
+
   async "a task with a volume waits for its node"(cluster) {
     const { n1, n2 } = cluster;
     const data = "--mount type=volume,source=data,target=/data";

@@ -2,6 +2,7 @@
 import { readFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { constants } from "node:os";
+import { hadMemoryKill } from "../../../kernel/system/cgroup.ts";
 import {
   serversOf,
   socketCountsOf,
@@ -26,9 +27,11 @@ export interface TaskProcessReader {
   runsIn(pid: number, containerID: string): boolean;
   /** How many processes of this host the kernel has killed for lack of memory. Undefined if that cannot be read. */
   memoryKills(): number | undefined;
+  /** Whether the kernel has killed a process of this running container for lack of memory. */
+  hadMemoryKill(pid: number, containerID: string): boolean;
 }
 
-/** From /proc. */
+/** From /proc and the cgroups. */
 export const taskProcesses: TaskProcessReader = {
   sockets: socketsOf,
   servers: serversOf,
@@ -56,6 +59,7 @@ export const taskProcesses: TaskProcessReader = {
       return undefined;
     }
   },
+  hadMemoryKill,
 };
 
 /** The unit of processor time in /proc (USER_HZ). */

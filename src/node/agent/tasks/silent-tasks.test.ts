@@ -79,6 +79,7 @@ function checked() {
       servers: async () => undefined,
       runsIn: () => true,
       memoryKills: () => 0,
+      hadMemoryKill: () => false,
     },
   });
   return { clock, facts, silent, served, look };

@@ -68,7 +68,7 @@ export class TaskWatches {
     this.#stranded.check(container);
     this.problems.check(container);
     this.checkNetworks();
-    if (container?.oomKilled === true) this.noteOutOfMemory();
+    if (this.#memoryKills.check(container)) this.noteOutOfMemory();
     setFindings({
       paused: container?.isPaused,
       ...(container &&

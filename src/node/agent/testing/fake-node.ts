@@ -59,6 +59,8 @@ export class FakeNode {
   haveProcessesEnded = false;
   /** Processes of the host that the kernel has killed for lack of memory. */
   memoryKills = 0;
+  /** Whether the cgroup of every task counts such a kill. */
+  hadMemoryKill = false;
   /** Undefined if they cannot be read. */
   socketCounts: string | undefined;
   socketReads = 0;
@@ -148,6 +150,7 @@ export class FakeNode {
           },
           handles: async () => this.handlesSignals,
           memoryKills: () => this.memoryKills,
+          hadMemoryKill: () => this.hadMemoryKill,
           runsIn: (_pid, containerID) =>
             !this.haveProcessesEnded &&
             this.engine.containers.get(containerID)?.state.phase === "running",

@@ -251,6 +251,21 @@ describe("a kill for lack of memory", () => {
     assert.deepEqual([statusNow()?.state, findingsNow()], ["failed", { outOfMemory: true }]);
   });
 
+  it("of a child is found without an event at the task's start", async () => {
+    node.hadMemoryKill = true;
+    await node.assign(limited);
+    assert.deepEqual([statusNow()?.state, findingsNow()], ["running", { outOfMemory: true }]);
+  });
+
+  it("of a child is found after a restart of the daemon", async () => {
+    await node.assign(limited);
+    assert.equal(findingsNow(), undefined);
+    node.hadMemoryKill = true;
+    await node.restart();
+    await node.assign(limited);
+    assert.deepEqual([statusNow()?.state, findingsNow()], ["running", { outOfMemory: true }]);
+  });
+
   const ends = [
     ["is found without the Engine's event", { kills: 1, code: 137, signal: false }, true],
     ["is no other SIGKILL", { kills: 0, code: 137, signal: false }, undefined],
