@@ -1,4 +1,4 @@
-/** Reads a container's CPU time and memory from its control groups, with cgroup v1 or v2. */
+/** Reads a container's CPU time, memory use and kills for lack of memory from its control groups, with cgroup v1 or v2. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 
@@ -14,14 +14,8 @@ export interface CgroupUsage {
  * of the file system.
  */
 export function cgroupUsage(pid: number, containerID: string, root = "/"): CgroupUsage | undefined {
-  const read = (...path: string[]) => readFileSync(join(root, ...path), "latin1");
   try {
-    const groups = groupsIn(read(`proc/${pid}/cgroup`), containerID);
-    const readIn = (controller: string, file: string) => {
-      const group = groups.get(controller);
-      return group === undefined ? "" : read("sys/fs/cgroup", controller, group, file);
-    };
-    const isV1 = groups.has("memory");
+    const { isV1, readIn } = filesOf(pid, containerID, root);
     const cpuNanoseconds = isV1
       ? Number.parseInt(readIn("cpuacct", "cpuacct.usage"), 10)
       : 1_000 * fieldOf(readIn("", "cpu.stat"), "usage_usec");
@@ -53,18 +47,33 @@ export function throttledPeriods(pid: number, containerID: string): number | und
  * the controller.
  */
 export function hadMemoryKill(pid: number, containerID: string, root = "/"): boolean {
-  const read = (...path: string[]) => readFileSync(join(root, ...path), "latin1");
   try {
-    const groups = groupsIn(read(`proc/${pid}/cgroup`), containerID);
-    const [controller, file] = groups.has("memory")
-      ? ["memory", "memory.oom_control"]
-      : ["", "memory.events"];
-    const group = groups.get(controller);
-    if (group === undefined) return false;
-    return fieldOf(read("sys/fs/cgroup", controller, group, file), "oom_kill") > 0;
+    const { isV1, readIn } = filesOf(pid, containerID, root);
+    const counts = isV1 ? readIn("memory", "memory.oom_control") : readIn("", "memory.events");
+    return fieldOf(counts, "oom_kill") > 0;
   } catch {
     return false;
   }
+}
+
+interface CgroupFiles {
+  /** Whether cgroup v1 has the memory controller. */
+  readonly isV1: boolean;
+  /** Returns "" if the container has no group with this controller. */
+  readonly readIn: (controller: string, file: string) => string;
+}
+
+/** Throws if the process has ended. */
+function filesOf(pid: number, containerID: string, root: string): CgroupFiles {
+  const read = (...path: string[]) => readFileSync(join(root, ...path), "latin1");
+  const groups = groupsIn(read(`proc/${pid}/cgroup`), containerID);
+  return {
+    isV1: groups.has("memory"),
+    readIn: (controller, file) => {
+      const group = groups.get(controller);
+      return group === undefined ? "" : read("sys/fs/cgroup", controller, group, file);
+    },
+  };
 }
 
 /**
