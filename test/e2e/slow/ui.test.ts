@@ -47,6 +47,11 @@ describe("the live page", { skip }, () => {
     return page.locator(".services tr", { has: page.getByText(name, { exact: true }) });
   }
 
+  /** A closed log goes back in the history a moment later. That step would abort a reload, or undo a click on a link. */
+  function logClosed(): Promise<void> {
+    return page.locator("dialog").waitFor({ state: "detached" });
+  }
+
   before(async () => {
     swarm = new Swarm(await Lab.create({ hosts: 3, images: ["nginx", "busybox"] }));
     await Promise.all(swarm.hosts.map((host) => host.startDaemon()));
@@ -122,7 +127,7 @@ describe("the live page", { skip }, () => {
     await page.getByText("Following.").waitFor();
     const hash = new URL(page.url()).hash;
     await page.keyboard.press("Escape");
-    await page.getByRole("dialog").waitFor({ state: "detached" });
+    await logClosed();
     const onWorker = await browser.newPage();
     await onWorker.goto((await serve(swarm.host(2))) + hash);
     await onWorker
@@ -146,6 +151,7 @@ describe("the live page", { skip }, () => {
     await listed.filter({ hasText: /^job/ }).getByText("Log", { exact: true }).click();
     await page.locator(".log .stderr", { hasText: "<b>no table</b>" }).waitFor();
     await page.getByRole("dialog").getByText("Close").click();
+    await logClosed();
     await row("job").filter({ hasText: "failing" }).waitFor();
   });
 
@@ -174,6 +180,7 @@ describe("the live page", { skip }, () => {
     assert.match(data, /"Name":"store".*"text":"ready".*backend/);
     assert.doesNotMatch(data, /MARKER/);
     await page.getByRole("dialog").getByText("Close").click();
+    await logClosed();
   });
 
   test("shows a service's allowed clients, and its canary", async () => {
@@ -194,12 +201,14 @@ describe("the live page", { skip }, () => {
 
   test("shows a node's labels, memory, disk and volumes", async () => {
     await swarm.docker("node", "update", "--label-add", "zone=east", "n2");
+    const onN2 = ["--constraint", "node.hostname==n2"];
+    await swarm.create("archive", ...onN2, "--mount", "src=files,dst=/files", "nginx");
     await page.getByLabel("Nodes").getByRole("link", { name: "n2", exact: true }).click();
     for (const fact of [
       /^Labelsnode.labels.zone=east$/,
       /^Memory\d+ % of .* free/,
       /^Disk\d+ % of .* free/,
-      /^dataused by store/,
+      /^filesused by archive/,
     ])
       await page.getByLabel("Node n2").locator("dl div", { hasText: fact }).waitFor();
   });
