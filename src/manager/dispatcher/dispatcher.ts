@@ -31,11 +31,11 @@ import type { ImageSource } from "../../shared/protocol/image-transfer.ts";
 import { rootsOf } from "../ca/cluster-ca.ts";
 import { memberOf } from "../ca/node-ca.ts";
 import { isRebalancingProgress } from "../store/queries/rebalancing.ts";
-import { isReleaseRecord } from "../store/records/releases.ts";
 import type { Change, Store, StoreEvent } from "../store/store.ts";
 import { Attachments } from "./attachments.ts";
 import { challengesAnswered } from "./challenge-wait.ts";
 import { ImageBroker } from "./images/image-broker.ts";
+import { changesImageUses } from "./images/image-uses.ts";
 import { KernelSurvey } from "./kernel-survey.ts";
 import { KeySpread } from "./key-spread.ts";
 import { LogBroker } from "./log-broker.ts";
@@ -345,8 +345,7 @@ export class Dispatcher implements Startable {
       if (isRebalancingProgress(change)) continue;
       this.#updates.markChange(change);
       if (change.kind === "cluster") this.#onCluster(change);
-      if (change.kind === "service" || (change.kind === "secret" && isReleaseRecord(change.object)))
-        this.images.providers.markDirty();
+      if (changesImageUses(change)) this.images.providers.markDirty();
       if (change.kind === "network") this.#diagnosis.markDirty();
       if (change.kind !== "node") continue;
       const { object } = change;

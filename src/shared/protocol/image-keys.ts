@@ -7,7 +7,7 @@ import { parseImageReference, repositoryOf } from "../cluster/image-names.ts";
 export interface ImageUses {
   /** The images of all releases that the store keeps, also of failed ones. */
   readonly ofReleases: readonly string[];
-  /** The images of services, and those to which a rollback can return. */
+  /** The images of services and their tasks, and those to which a rollback can return. */
   readonly needed: readonly string[];
 }
 

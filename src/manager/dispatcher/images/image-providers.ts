@@ -53,7 +53,7 @@ export class ImageProviders {
     this.#components = components;
   }
 
-  /** A service, a release or the set of sessions has changed. */
+  /** The uses of images or the set of sessions has changed. */
   markDirty(): void {
     this.#soon("list", LIST_MS, () => this.#sendLists());
     this.#planSoon();
