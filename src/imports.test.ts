@@ -27,6 +27,7 @@ const ORDERS: Readonly<Record<string, readonly (readonly string[])[]>> = {
     ["orchestrator", "dispatcher"],
     ["autoscaler"],
     ["causes"],
+    ["control"],
     ["one-offs", "rebalancer", "releases", "volume-moves"],
   ],
   "src/node": [["datapath", "gossip", "keeper", "engine"], ["proxy"], ["floating"], ["agent"]],

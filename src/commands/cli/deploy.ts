@@ -4,12 +4,9 @@ import { readStandardInput } from "../../base/disk/user-files.ts";
 import { InvalidParameterError, SystemError } from "../../base/errors.ts";
 import { CannotRunError, runProgram } from "../../base/process/program.ts";
 import { plainText } from "../../base/text/plain-text.ts";
-import type {
-  PlanAnswer,
-  PlanRequest,
-  ReleaseAnswer,
-} from "../../daemon/api/weft/stacks/stack-answers.ts";
+import type { PlanRequest, ReleaseAnswer } from "../../daemon/api/weft/stacks/stack-answers.ts";
 import { someOf } from "../../manager/causes/words.ts";
+import type { PlanAnswer } from "../../manager/releases/plan-answer.ts";
 import { buildImages } from "../deploy/built-images.ts";
 import { type PlannedSource, withPlannedData } from "../deploy/cluster-data.ts";
 import { conversionWarning, planLines, releaseLine } from "../deploy/deploy-text.ts";

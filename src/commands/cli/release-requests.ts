@@ -3,7 +3,7 @@ import { constants, hostname, userInfo } from "node:os";
 import { InvalidParameterError, NotFoundError, SystemError } from "../../base/errors.ts";
 import { plainText } from "../../base/text/plain-text.ts";
 import { command } from "../../base/text/shell-command.ts";
-import type { CommitAnswer, PlanAnswer } from "../../daemon/api/weft/stacks/stack-answers.ts";
+import type { CommitAnswer, PlanAnswer } from "../../manager/releases/plan-answer.ts";
 import { planLines } from "../deploy/deploy-text.ts";
 import { askDaemon } from "./ask-daemon.ts";
 import { warn } from "./release-wait.ts";

@@ -2,7 +2,8 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import { UnavailableError } from "../../base/errors.ts";
 import type { WhyService } from "../../daemon/api/weft/reports/why-answer.ts";
-import type { PlannedService, ReleaseAnswer } from "../../daemon/api/weft/stacks/stack-answers.ts";
+import type { ReleaseAnswer } from "../../daemon/api/weft/stacks/stack-answers.ts";
+import type { PlannedService } from "../../manager/releases/plan-answer.ts";
 import { awaitRelease } from "./release-wait.ts";
 
 type Second =

@@ -4,11 +4,8 @@ import { messageOf } from "../../base/errors.ts";
 import { plainText } from "../../base/text/plain-text.ts";
 import { command } from "../../base/text/shell-command.ts";
 import type { WhyAnswer, WhyService } from "../../daemon/api/weft/reports/why-answer.ts";
-import type {
-  CommitAnswer,
-  ReleaseAnswer,
-  StackAddress,
-} from "../../daemon/api/weft/stacks/stack-answers.ts";
+import type { ReleaseAnswer, StackAddress } from "../../daemon/api/weft/stacks/stack-answers.ts";
+import type { CommitAnswer } from "../../manager/releases/plan-answer.ts";
 import { addressLines, failureLines, progressLines } from "../deploy/deploy-text.ts";
 import { ProgressView } from "../deploy/progress-view.ts";
 import { askDaemon } from "./ask-daemon.ts";

@@ -1,5 +1,6 @@
 /** `weft rollback` */
-import type { PlanAnswer, RollbackRequest } from "../../daemon/api/weft/stacks/stack-answers.ts";
+import type { RollbackRequest } from "../../daemon/api/weft/stacks/stack-answers.ts";
+import type { PlanAnswer } from "../../manager/releases/plan-answer.ts";
 import { planLines, releaseLine } from "../deploy/deploy-text.ts";
 import type { Command } from "./command.ts";
 import { dockerLine } from "./help/unknown-command.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { validatePayload } from "../../daemon/api/payloads/payload-writes.ts";
-import { checkName } from "../../daemon/api/services/service-names.ts";
+import { validatePayload } from "../../manager/control/payloads/payload-writes.ts";
+import { checkName } from "../../manager/control/services/service-names.ts";
 import { formatFindings } from "./finding-text.ts";
 import { converted, NEWEST } from "./testing/conversion.ts";
 

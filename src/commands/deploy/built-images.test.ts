@@ -4,7 +4,7 @@ import { mkdtempDisposableSync, readFileSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { isImageReference } from "../../daemon/api/services/image-reference.ts";
+import { isImageReference } from "../../manager/control/services/image-reference.ts";
 import { type Build, buildImages, builtImagesOf } from "./built-images.ts";
 
 const PROJECT = {

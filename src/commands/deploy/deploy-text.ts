@@ -3,13 +3,15 @@ import { plainText } from "../../base/text/plain-text.ts";
 import { command } from "../../base/text/shell-command.ts";
 import type { WhyService } from "../../daemon/api/weft/reports/why-answer.ts";
 import type {
-  CommitAnswer,
   FailureAnswer,
-  PlanAnswer,
-  PlannedService,
   ReleaseAnswer,
   StackAddress,
 } from "../../daemon/api/weft/stacks/stack-answers.ts";
+import type {
+  CommitAnswer,
+  PlanAnswer,
+  PlannedService,
+} from "../../manager/releases/plan-answer.ts";
 
 /** `unbuilt`: the services whose images a dry run has not built. */
 export function planLines(

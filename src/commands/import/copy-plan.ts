@@ -3,9 +3,9 @@
 import { type Json, stringOf } from "../../base/data/decode.ts";
 import { messageOf } from "../../base/errors.ts";
 import { shortList } from "../../base/text/short-list.ts";
-import { validateNetwork } from "../../daemon/api/networks/network-writes.ts";
-import { validateServiceSpec } from "../../daemon/api/services/spec.ts";
-import { networkCreateRequest } from "../../daemon/api/wire/network-create.ts";
+import { networkCreateRequest } from "../../manager/control/networks/network-request.ts";
+import { validateNetwork } from "../../manager/control/networks/network-writes.ts";
+import { validateServiceSpec } from "../../manager/control/services/spec.ts";
 import {
   refuseNewProblems,
   serviceLabelProblems,

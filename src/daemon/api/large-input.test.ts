@@ -7,6 +7,8 @@ import { it } from "node:test";
 import type { NetworkID } from "../../base/ids.ts";
 import { processorTime } from "../../base/testing/processor-time.ts";
 import { diagnoser } from "../../manager/causes/diagnosis.ts";
+import { networkUsers } from "../../manager/control/networks/network-users.ts";
+import { createService } from "../../manager/control/services/service-writes.ts";
 import { createMemoryStore } from "../../manager/store/testing/memory-store.ts";
 import { publishAccess } from "../../shared/cluster/ports/publish-labels.ts";
 import {
@@ -17,8 +19,6 @@ import {
   makeService,
   makeTask,
 } from "../../shared/cluster/testing/factories.ts";
-import { networkUsers } from "./networks/network-users.ts";
-import { createService } from "./services/service-writes.ts";
 
 /** Each test takes half a second of processor time at most. */
 const TIME_MS_MAX = 10_000;

@@ -1,12 +1,12 @@
 /** The events of the explorer. Users' commands go through the API's own writes. */
 import { atOnce } from "../../../src/base/in-parts.ts";
-import { promoteCanary } from "../../../src/daemon/api/services/canary-writes.ts";
+import { promoteCanary } from "../../../src/manager/control/services/canary-writes.ts";
 import {
   canRollBack,
   createService,
   rollBackService,
   updateService,
-} from "../../../src/daemon/api/services/service-writes.ts";
+} from "../../../src/manager/control/services/service-writes.ts";
 import { planMoves } from "../../../src/manager/rebalancer/plan-moves.ts";
 import { startRebalancing } from "../../../src/manager/rebalancer/rebalancer.ts";
 import type { Transaction } from "../../../src/manager/store/store.ts";

@@ -1,6 +1,6 @@
 /** The requests of `weft volume move`, which the command makes while other events happen. */
 
-import { createService } from "../../../src/daemon/api/services/service-writes.ts";
+import { createService } from "../../../src/manager/control/services/service-writes.ts";
 import { volumeMoves } from "../../../src/manager/local-volumes/move-marks.ts";
 import type { Transaction } from "../../../src/manager/store/store.ts";
 import { advanceMove, beginMove, endMove } from "../../../src/manager/volume-moves/move-writes.ts";

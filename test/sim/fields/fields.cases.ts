@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { networkCreateRequest } from "../../../src/daemon/api/wire/network-create.ts";
 import { initRequest, joinRequest } from "../../../src/daemon/api/wire/swarm-requests.ts";
 import { volumeCreateRequest } from "../../../src/daemon/api/wire/volume.ts";
+import { networkCreateRequest } from "../../../src/manager/control/networks/network-request.ts";
 import type { Field } from "../../../src/shared/cluster/objects/schema.ts";
 import {
   clusterSpec,

@@ -1,13 +1,13 @@
 /** The explorer's cluster, which has Weft's real writes and control loops, with one service. */
 import assert from "node:assert/strict";
+import { decodeText } from "../../../src/daemon/api/wire/parse-json.ts";
 import {
   canRollBack,
   createService,
   rollBackService,
   updateService,
-} from "../../../src/daemon/api/services/service-writes.ts";
-import { validateServiceSpec } from "../../../src/daemon/api/services/spec.ts";
-import { decodeText } from "../../../src/daemon/api/wire/parse-json.ts";
+} from "../../../src/manager/control/services/service-writes.ts";
+import { validateServiceSpec } from "../../../src/manager/control/services/spec.ts";
 import { type ServiceSpec, serviceSpec } from "../../../src/shared/cluster/objects.ts";
 import {
   makeCluster,

@@ -1,8 +1,8 @@
 /** Checks that most managers remain when one leaves, with Docker's texts. Pure. */
 
+import { rpcError } from "../../../manager/control/rpc-errors.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import type { Node } from "../../../shared/cluster/objects.ts";
-import { rpcError } from "../request/errors.ts";
 
 interface ManagerCounts {
   readonly reachable: number;

@@ -6,6 +6,9 @@ import { command } from "../../../base/text/shell-command.ts";
 import { drainWarningOf } from "../../../manager/causes/nodes/drain-warnings.ts";
 import { removalRefusal } from "../../../manager/causes/nodes/node-removal.ts";
 import { nodeName } from "../../../manager/causes/words.ts";
+import { checkDefinitionSize } from "../../../manager/control/limits.ts";
+import { rpcError } from "../../../manager/control/rpc-errors.ts";
+import { checkSequence } from "../../../manager/control/sequence.ts";
 import { putClaims } from "../../../manager/local-volumes/volume-claim-writes.ts";
 import { placedClaims } from "../../../manager/local-volumes/volume-claims.ts";
 import { findNode } from "../../../manager/store/queries/finders.ts";
@@ -23,11 +26,8 @@ import {
   readRequest,
   versionParam,
 } from "../request/call.ts";
-import { rpcError } from "../request/errors.ts";
 import { type Filters, parseFilters } from "../request/filters.ts";
-import { checkDefinitionSize } from "../request/limits.ts";
 import { requireManager } from "../request/manager.ts";
-import { checkSequence } from "../request/sequence.ts";
 import { asKnown } from "../server/outdated.ts";
 import { encodeNode } from "../wire/node.ts";
 import { withoutInitWarning } from "./init-answer.ts";

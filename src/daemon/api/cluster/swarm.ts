@@ -8,6 +8,9 @@ import {
   SystemError,
   UnavailableError,
 } from "../../../base/errors.ts";
+import { checkDefinitionSize } from "../../../manager/control/limits.ts";
+import { rpcError } from "../../../manager/control/rpc-errors.ts";
+import { checkSequence } from "../../../manager/control/sequence.ts";
 import { SUBNET_SIZE } from "../../../manager/store/initial-objects.ts";
 import { findCluster } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
@@ -22,10 +25,7 @@ import {
   strictBoolParam,
   versionParam,
 } from "../request/call.ts";
-import { rpcError } from "../request/errors.ts";
-import { checkDefinitionSize } from "../request/limits.ts";
 import { requireLeader, requireManager } from "../request/manager.ts";
-import { checkSequence } from "../request/sequence.ts";
 import { encodeCluster, separateSigningMaterial } from "../wire/cluster.ts";
 import { initRequest, joinRequest, unlockRequest } from "../wire/swarm-requests.ts";
 import { initAnswer } from "./init-answer.ts";

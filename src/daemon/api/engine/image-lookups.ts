@@ -1,7 +1,8 @@
 /** The CLI's recent lookups in a registry. */
+
 import type { Clock } from "../../../base/clock.ts";
+import { type FoundImage } from "../../../manager/control/services/stored-images.ts";
 import { isSameImage } from "../../../shared/cluster/image-names.ts";
-import type { PinnedImage } from "../../../shared/cluster/objects.ts";
 import { decodeImage } from "../../../shared/docker/engine-objects.ts";
 import { identityOf, isFromRegistry } from "../../../shared/protocol/image-identity.ts";
 import { type EngineAnswer, jsonOf } from "./engine-proxy.ts";
@@ -10,11 +11,6 @@ import { type EngineAnswer, jsonOf } from "./engine-proxy.ts";
 const LOOKUP_MS_MAX = 15_000;
 /** Remembered lookups. At the bound the oldest is dropped. */
 const LOOKUPS_MAX = 1_000;
-
-export interface FoundImage {
-  readonly image: PinnedImage;
-  readonly createdAt: string;
-}
 
 export interface Lookup {
   /** Whether the registry has given no digest. */

@@ -18,6 +18,7 @@ import {
 } from "../../../base/errors.ts";
 import { canonicalAddress, isOfIPv6 } from "../../../base/net/ip-address.ts";
 import { systemRandom } from "../../../base/random.ts";
+import { inventName } from "../../../manager/control/services/service-names.ts";
 import { isName } from "../../../manager/store/queries/finders.ts";
 import {
   refuseNewProblems,
@@ -40,7 +41,6 @@ import type { AssignedAttachment, AttachmentRequest } from "../../../shared/prot
 import { engineNetwork, isPlaceholder } from "../engine/engine-networks.ts";
 import { jsonOf } from "../engine/engine-proxy.ts";
 import { type Answer, type ApiCall, bodyOf, param, passOn } from "../request/call.ts";
-import { inventName } from "../services/service-names.ts";
 import { hiddenAliases } from "./aliases.ts";
 import { DETACH_MS_MAX, DETACH_POLL_MS } from "./detaching.ts";
 

@@ -1,12 +1,15 @@
 /** The parts of a valid request for a cluster's network that do not apply as written. Pure. */
 import { isOfIPv6, withoutPrefixLength } from "../../../base/net/ip-address.ts";
 import { shortList } from "../../../base/text/short-list.ts";
+import type {
+  NetworkCreateRequest,
+  RequestedIPAMConfig,
+} from "../../../manager/control/networks/network-request.ts";
+import { IPV4_OPTION, VNI_OPTION } from "../../../manager/control/networks/network-writes.ts";
 import { ENCRYPTED_OPTION } from "../../../manager/store/queries/encryption.ts";
 import { parseCidr } from "../../../shared/cluster/networks/cidr.ts";
 import { parseCidr6 } from "../../../shared/cluster/networks/cidr6.ts";
 import { MTU_OPTION } from "../../../shared/cluster/networks/network-constants.ts";
-import type { NetworkCreateRequest, RequestedIPAMConfig } from "../wire/network-create.ts";
-import { IPV4_OPTION, VNI_OPTION } from "./network-writes.ts";
 
 const OVERLAY_OPTIONS = [ENCRYPTED_OPTION, MTU_OPTION, VNI_OPTION, IPV4_OPTION];
 

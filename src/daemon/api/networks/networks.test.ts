@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { beforeEach, describe, it } from "node:test";
 import type { NetworkID, NodeID } from "../../../base/ids.ts";
 import { processorTime } from "../../../base/testing/processor-time.ts";
+import { networkUsers } from "../../../manager/control/networks/network-users.ts";
 import { hasEncryption } from "../../../manager/store/queries/encryption.ts";
 import { findIngressNetwork } from "../../../manager/store/queries/finders.ts";
 import {
@@ -16,7 +17,6 @@ import {
 import { ask } from "../testing/fake-engine-api.ts";
 import { NODE_ID } from "../testing/fake-manager.ts";
 import { testApi } from "../testing/test-api.ts";
-import { networkUsers } from "./network-users.ts";
 
 type Json = Readonly<Record<string, unknown>>;
 

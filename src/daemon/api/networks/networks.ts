@@ -11,6 +11,18 @@ import {
   SystemError,
 } from "../../../base/errors.ts";
 import { parseDuration } from "../../../base/text/duration.ts";
+import {
+  type NetworkCreateRequest,
+  networkCreateRequest,
+} from "../../../manager/control/networks/network-request.ts";
+import { networkUsers } from "../../../manager/control/networks/network-users.ts";
+import {
+  createNetwork,
+  LOCAL_DRIVERS,
+  nameTaken,
+  removeNetwork,
+  validateNetwork,
+} from "../../../manager/control/networks/network-writes.ts";
 import { findNetworkAmong } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot, Store, Transaction } from "../../../manager/store/store.ts";
 import { isLocal } from "../../../shared/cluster/networks/network-properties.ts";
@@ -36,7 +48,6 @@ import { Filters, parseFilters, readFilters } from "../request/filters.ts";
 import { requireManager } from "../request/manager.ts";
 import { askLeader, isFromManager } from "../server/leader.ts";
 import { encodeNetwork } from "../wire/network.ts";
-import { type NetworkCreateRequest, networkCreateRequest } from "../wire/network-create.ts";
 import { untilDetached, untilRemovalsReported } from "./detaching.ts";
 import {
   encodePeers,
@@ -46,15 +57,7 @@ import {
   peersInStore,
 } from "./details.ts";
 import { withoutGateway } from "./gateway-network.ts";
-import { networkUsers } from "./network-users.ts";
 import { networkWarnings } from "./network-warnings.ts";
-import {
-  createNetwork,
-  LOCAL_DRIVERS,
-  nameTaken,
-  removeNetwork,
-  validateNetwork,
-} from "./network-writes.ts";
 
 /** The first API version whose networks have a `Status`. */
 const STATUS_SINCE = 52;

@@ -1,5 +1,14 @@
 /** `/secrets` and `/configs`: data that tasks read as files. Only the data of configs is shown. */
 import { InvalidParameterError, messageOf } from "../../../base/errors.ts";
+import { updateUsers } from "../../../manager/control/payloads/payload-users.ts";
+import {
+  createPayload,
+  removePayload,
+  setPayload,
+  updatePayload,
+  validatePayload,
+} from "../../../manager/control/payloads/payload-writes.ts";
+import { rpcError } from "../../../manager/control/rpc-errors.ts";
 import { findPayload } from "../../../manager/store/queries/finders.ts";
 import { isListed, payloadName } from "../../../manager/store/queries/payload-versions.ts";
 import {
@@ -11,19 +20,10 @@ import {
   secretSpec,
 } from "../../../shared/cluster/objects.ts";
 import { type Answer, type Handler, param, readRequest } from "../request/call.ts";
-import { rpcError } from "../request/errors.ts";
 import { parseFilters } from "../request/filters.ts";
 import { requireManager } from "../request/manager.ts";
 import type { SetPayloadAnswer } from "../weft/services/set-payload-answer.ts";
 import { encodeConfig, encodeSecret } from "../wire/payload.ts";
-import { updateUsers } from "./payload-users.ts";
-import {
-  createPayload,
-  removePayload,
-  setPayload,
-  updatePayload,
-  validatePayload,
-} from "./payload-writes.ts";
 
 const FILTERS = ["name", "names", "id", "label"];
 const SPECS = { secret: secretSpec, config: configSpec } as const;

@@ -1,8 +1,9 @@
 /** Finds the task that a client names in place of a container. Pure. */
+
+import { isNamedLike } from "../../../manager/control/services/service-names.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import { isTerminal, type Service, type Task } from "../../../shared/cluster/objects.ts";
 import { shortTaskName, taskName } from "../../../shared/cluster/tasks/task-names.ts";
-import { isNamedLike } from "../services/service-names.ts";
 
 /** The beginning of a task's or container's ID, at least as long as Docker's CLI prints it. */
 const ID_PREFIX = /^[0-9a-z]{12,64}$/;

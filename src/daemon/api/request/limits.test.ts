@@ -2,13 +2,18 @@
 import assert from "node:assert/strict";
 import { request } from "node:http";
 import { it } from "node:test";
+import {
+  checkObjectCount,
+  DEFINITION_BYTES_MAX,
+  OBJECTS_MAX,
+  PORTS_MAX,
+} from "../../../manager/control/limits.ts";
+import { validateServiceSpec } from "../../../manager/control/services/spec.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import type { ServiceSpec } from "../../../shared/cluster/objects.ts";
 import { makePort, makeService } from "../../../shared/cluster/testing/factories.ts";
-import { validateServiceSpec } from "../services/spec.ts";
 import { ask } from "../testing/fake-engine-api.ts";
 import { LoopbackApi } from "../testing/loopback-api.ts";
-import { checkObjectCount, DEFINITION_BYTES_MAX, OBJECTS_MAX, PORTS_MAX } from "./limits.ts";
 
 function refusalOf(spec: Partial<ServiceSpec>): string {
   try {

@@ -3,6 +3,11 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { diagnoser } from "../../../manager/causes/diagnosis.ts";
+import { promoteCanary } from "../../../manager/control/services/canary-writes.ts";
+import {
+  rollBackService,
+  updateService,
+} from "../../../manager/control/services/service-writes.ts";
 import { SimulatedCluster } from "../../../manager/orchestrator/testing/simulated-cluster.ts";
 import { holdersOf } from "../../../manager/store/queries/payload-versions.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
@@ -11,8 +16,6 @@ import { canaryPercentOf } from "../../../shared/cluster/services/canary.ts";
 import { registryAuthFor } from "../../../shared/cluster/services/registry-auth.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { testApi, textOf } from "../testing/test-api.ts";
-import { promoteCanary } from "./canary-writes.ts";
-import { rollBackService, updateService } from "./service-writes.ts";
 
 const PORT = {
   protocol: "tcp",

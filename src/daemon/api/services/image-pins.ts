@@ -6,38 +6,30 @@
  */
 
 import * as v from "valibot";
-import { defined } from "../../../base/data/defined.ts";
-import { isEndedByPolicy } from "../../../manager/orchestrator/slots/restart-policy.ts";
-import { type Slot, slotsOf } from "../../../manager/orchestrator/slots/slots.ts";
-import { findService } from "../../../manager/store/queries/finders.ts";
-import type { Snapshot } from "../../../manager/store/store.ts";
-import { isBuildName } from "../../../shared/cluster/build-names.ts";
-import { isSameImage } from "../../../shared/cluster/image-names.ts";
 import {
-  isJob,
-  isTaskStateAtLeast,
-  type PinnedImage,
-  type Service,
-  type ServiceSpec,
-  serviceSpec,
-  type Task,
-} from "../../../shared/cluster/objects.ts";
+  type FoundImage,
+  haveSameImage,
+  type ImageChoice,
+  losesDigest,
+  STORED_DIGEST,
+  UNBUILT,
+  withPin,
+} from "../../../manager/control/services/stored-images.ts";
+import { findService } from "../../../manager/store/queries/finders.ts";
+import { isBuildName } from "../../../shared/cluster/build-names.ts";
+import { type Service, type ServiceSpec, serviceSpec } from "../../../shared/cluster/objects.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
 import { stackOf } from "../../../shared/cluster/services/start-order.ts";
-import { isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
-import { hasEnded } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { decodeImage } from "../../../shared/docker/engine-objects.ts";
 import { imageByName } from "../../../shared/docker/id-prefixes.ts";
 import { isFromRegistry } from "../../../shared/protocol/image-identity.ts";
 import { jsonOf } from "../engine/engine-proxy.ts";
-import { type FoundImage, foundIn, type Lookup, lookupWith } from "../engine/image-lookups.ts";
+import { foundIn, type Lookup, lookupWith } from "../engine/image-lookups.ts";
 import { type ApiCall, readRequest } from "../request/call.ts";
-import { type BuildChoice, findBuild, UNBUILT, withStoredBuild } from "./stack-builds.ts";
+import { findBuild } from "./stack-builds.ts";
 
 /** The header that carries the image to the leader. */
 const IMAGE_HEADER = "x-weft-image";
-/** Its value if the service keeps its digest. */
-const STORED_DIGEST = "stored digest";
 const FIRST_CLI_WITHOUT_LOOKUP = 29;
 
 export const imagePin = v.object({
@@ -49,9 +41,6 @@ export const imagePin = v.object({
 const foundImage = v.object({ image: imagePin, createdAt: v.string() });
 
 export const imageChoice = v.union([foundImage, v.literal(STORED_DIGEST), v.literal(UNBUILT)]);
-
-/** The image that a write takes. Undefined leaves it to the spec and to the stored pin. */
-export type ImageChoice = BuildChoice | typeof STORED_DIGEST | undefined;
 
 /** Adds this manager's image to a client's request. The handler refuses an invalid request. */
 export async function attachImage(call: ApiCall): Promise<void> {
@@ -166,38 +155,9 @@ function pinWithoutLookup(
   return isNamed ? "pin" : undefined;
 }
 
-function losesDigest(stored: ServiceSpec, spec: ServiceSpec): boolean {
-  const [name = "", digest] = stored.taskTemplate.containerSpec.image.split("@");
-  return digest !== undefined && isSameImage(name, spec.taskTemplate.containerSpec.image);
-}
-
 /** Whether the nodes have pulled this tag for the service, and so may run a newer version than this manager has. */
 function pullsTag(stored: ServiceSpec, spec: ServiceSpec): boolean {
   return stored.taskTemplate.pinnedImage === undefined && haveSameImage(stored, spec);
-}
-
-/** After a failed lookup, the spec keeps what the last successful one has found: the digest and its platforms. It also keeps the name of an unchanged build. */
-export function withStoredDigest(
-  choice: ImageChoice,
-  stored: ServiceSpec,
-  spec: ServiceSpec,
-): { readonly spec: ServiceSpec; readonly warnings: readonly string[] } {
-  if (choice !== undefined && choice !== STORED_DIGEST)
-    return { spec: withStoredBuild(choice, stored, spec), warnings: [] };
-  if (choice === undefined || !losesDigest(stored, spec)) return { spec, warnings: [] };
-  const { image } = stored.taskTemplate.containerSpec;
-  const platforms = stored.taskTemplate.placement?.platforms;
-  const taskTemplate = {
-    ...spec.taskTemplate,
-    containerSpec: { ...spec.taskTemplate.containerSpec, image },
-    ...defined({ placement: platforms && { ...spec.taskTemplate.placement, platforms } }),
-  };
-  const warning = `${spec.name} keeps its image ${image}, because the registry gave no digest. For a newer version, deploy again when the registry answers, with --with-registry-auth if it is private`;
-  return { spec: { ...spec, taskTemplate }, warnings: [warning] };
-}
-
-function haveSameImage(one: ServiceSpec, other: ServiceSpec): boolean {
-  return isSameImage(one.taskTemplate.containerSpec.image, other.taskTemplate.containerSpec.image);
 }
 
 /** The image that `attachImage` has added, here or on another manager. */
@@ -210,57 +170,4 @@ export function attachedImage({ request }: ApiCall): FoundImage | undefined {
 export function attachedChoice(call: ApiCall): ImageChoice {
   const keepsDigest = call.request.headers[IMAGE_HEADER] === JSON.stringify(STORED_DIGEST);
   return keepsDigest ? STORED_DIGEST : attachedImage(call);
-}
-
-export function withPin(spec: ServiceSpec, pinnedImage: PinnedImage | undefined): ServiceSpec {
-  if (pinnedImage === undefined) return spec;
-  return { ...spec, taskTemplate: { ...spec.taskTemplate, pinnedImage } };
-}
-
-/** The pin after an update to `spec`. The old one stays while the image's name or content does. */
-export function pinAfter(
-  snapshot: Snapshot,
-  service: Service,
-  spec: ServiceSpec,
-  found: FoundImage | undefined,
-): PinnedImage | undefined {
-  const { pinnedImage } = service.spec.taskTemplate;
-  if (!haveSameImage(service.spec, spec)) return found?.image;
-  if (found === undefined || found.image.content === pinnedImage?.content) return pinnedImage;
-  const isUnchanged = pinnedImage === undefined && keepsTasks(snapshot, service, spec, found);
-  return isUnchanged ? undefined : found.image;
-}
-
-/**
- * Whether the service has tasks that match the spec and are newer than the image. A service from Docker Swarm or an
- * earlier version has no pin. Its first pin would restart these tasks, or repeat their finished work, for nothing.
- */
-function keepsTasks(
-  snapshot: Snapshot,
-  service: Service,
-  spec: ServiceSpec,
-  { createdAt }: FoundImage,
-): boolean {
-  const updated = { ...service, spec, specVersion: { index: -1 } };
-  const latest = slotsOf(snapshot.tasksOfService(service.id))
-    .filter((slot) => isPresent(snapshot, service, slot))
-    .flatMap(({ tasks }) => tasks.findLast(hasTriedImage) ?? [])
-    .filter((task) => !isTaskDirty(updated, task, snapshot.get("node", task.nodeID ?? "")));
-  // A node that has rejected a task may lack the image, and gets it only through a pin.
-  const isKept = (task: Task) =>
-    task.status.state !== "rejected" && Date.parse(task.createdAt) > Date.parse(createdAt);
-  return latest.length > 0 && latest.every(isKept);
-}
-
-/** Whether an update would replace the slot's task. A job's finished tasks run again in any case. */
-function isPresent(snapshot: Snapshot, service: Service, slot: Slot): boolean {
-  if (isJob(service.spec)) return slot.wanted.some((task) => !hasEnded(task));
-  if (slot.wanted.length > 0) return true;
-  const { slotOrNode } = slot;
-  const isGone = "nodeID" in slotOrNode && snapshot.get("node", slotOrNode.nodeID) === undefined;
-  return !isGone && isEndedByPolicy(slot, service);
-}
-
-function hasTriedImage({ status }: Task): boolean {
-  return isTaskStateAtLeast(status.state, "starting");
 }

@@ -2,6 +2,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { diagnoser } from "../../../manager/causes/diagnosis.ts";
+import { checkNewSpec } from "../../../manager/control/services/service-checks.ts";
+import {
+  createService,
+  rollBackService,
+  updateService,
+} from "../../../manager/control/services/service-writes.ts";
 import { SimulatedCluster } from "../../../manager/orchestrator/testing/simulated-cluster.ts";
 import { findService } from "../../../manager/store/queries/finders.ts";
 import {
@@ -12,8 +18,6 @@ import type { Labels, ServiceMode, ServiceSpec } from "../../../shared/cluster/o
 import { makeNode, makeService } from "../../../shared/cluster/testing/factories.ts";
 import { scheduleFamilies } from "../../manager/schedule-metrics.ts";
 import { encodeService } from "./service-view.ts";
-import { createService, rollBackService, updateService } from "./service-writes.ts";
-import { checkNewSpec } from "./services.ts";
 
 const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;

@@ -11,6 +11,7 @@ import {
 } from "../../../base/errors.ts";
 import { newID } from "../../../base/ids.ts";
 import { nodeName, slotName } from "../../../manager/causes/words.ts";
+import { rpcError } from "../../../manager/control/rpc-errors.ts";
 import { incompleteLog } from "../../../manager/dispatcher/log-broker.ts";
 import { findService, findTask } from "../../../manager/store/queries/finders.ts";
 import type { StoreEvent } from "../../../manager/store/store.ts";
@@ -20,7 +21,6 @@ import type { LogSubscription, TaskLogMessage } from "../../../shared/protocol/a
 import type { ManagerBackend } from "../request/backend.ts";
 import { type Answer, type ApiCall, boolParam, param } from "../request/call.ts";
 import { knowsVersion } from "../request/client-version.ts";
-import { rpcError } from "../request/errors.ts";
 import { requireLeader } from "../request/manager.ts";
 import { servicesNamed, standsFor } from "../weft/reports/why-scope.ts";
 

@@ -14,6 +14,7 @@ import {
   type ServiceSpec,
   serviceSpec,
   type TaskState,
+  type UpdateStatus,
   updateStatus,
 } from "../../../shared/cluster/objects.ts";
 import {
@@ -22,7 +23,8 @@ import {
   DEFAULT_STOP_GRACE_MS,
 } from "../../../shared/cluster/services/service-defaults.ts";
 import { encodeIteration, encodeMeta } from "../wire/meta.ts";
-import { shownUpdateStatus } from "./job-status.ts";
+import { failedOrderStatus } from "./failed-order.ts";
+import { stalledStatus } from "./stalled-update.ts";
 
 const DEFAULT_STOP_GRACE_PERIOD = DEFAULT_STOP_GRACE_MS * NANOSECONDS_PER_MILLISECOND;
 const DEFAULT_RESTART_DELAY = DEFAULT_RESTART_DELAY_MS * NANOSECONDS_PER_MILLISECOND;
@@ -119,4 +121,15 @@ export function statusOfService(service: Service, snapshot: Snapshot, presence =
     DesiredTasks: mode.replicated?.replicas ?? mode.replicatedJob?.maxConcurrent ?? wanted,
     CompletedTasks: isJob(service.spec) ? inState("complete") : 0,
   };
+}
+
+/**
+ * Without `--detach`, Docker's CLI waits until a job is complete or its update is (docker/cli: service/progress). A
+ * scheduled job therefore shows a completed update, unless the last write has forced a run.
+ */
+export function shownUpdateStatus(service: Service, snapshot: Snapshot): UpdateStatus | undefined {
+  const { jobStatus, updateStatus } = service;
+  if (jobStatus?.schedule === undefined || jobStatus.schedule.isForced)
+    return failedOrderStatus(snapshot, service) ?? stalledStatus(snapshot, service) ?? updateStatus;
+  return { state: "completed", message: "the job runs on its schedule" };
 }

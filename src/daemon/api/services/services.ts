@@ -3,35 +3,32 @@
 import { present } from "../../../base/data/defined.ts";
 import { ForbiddenError, InvalidParameterError, SystemError } from "../../../base/errors.ts";
 import { systemRandom } from "../../../base/random.ts";
-import { dataWarnings } from "../../../manager/causes/tasks/volume-causes.ts";
-import { traefikCauses } from "../../../manager/causes/traefik/traefik-causes.ts";
-import { balanceWarnings } from "../../../manager/causes/traffic/balance-causes.ts";
-import { isDatabase } from "../../../manager/orchestrator/placement/databases.ts";
+import { editMark } from "../../../manager/control/services/kept-replicas.ts";
+import { refuseIgnoredRestrictions } from "../../../manager/control/services/old-engines.ts";
+import {
+  checkNewSpec,
+  inStoredForm,
+  refuseAddedProblems,
+} from "../../../manager/control/services/service-checks.ts";
+import { inventName, isNamedLike } from "../../../manager/control/services/service-names.ts";
+import {
+  creationWarnings,
+  updateWarnings,
+} from "../../../manager/control/services/service-warnings.ts";
+import {
+  createService,
+  rollBackService,
+  type ServiceWrite,
+  updateService,
+} from "../../../manager/control/services/service-writes.ts";
+import { validateServiceSpec } from "../../../manager/control/services/spec.ts";
+import { withPin, withStoredDigest } from "../../../manager/control/services/stored-images.ts";
 import { findService } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
-import { withStoredLabels } from "../../../shared/cluster/labels/label-copies.ts";
-import {
-  refuseNewProblems,
-  serviceLabelProblems,
-} from "../../../shared/cluster/labels/label-problems.ts";
-import { interfaceNameWarnings } from "../../../shared/cluster/networks/endpoint-options.ts";
 import { isPredefined } from "../../../shared/cluster/networks/predefined-networks.ts";
 import { shownPresenceOf } from "../../../shared/cluster/nodes/node-state.ts";
-import {
-  type Node,
-  type Service,
-  type ServiceSpec,
-  serviceSpec,
-} from "../../../shared/cluster/objects.ts";
-import { publishLabelWarnings } from "../../../shared/cluster/ports/publish-labels.ts";
-import { emptyHeaderWarnings } from "../../../shared/cluster/routes/header-labels.ts";
-import { httpRoutesOf, publicPortOf } from "../../../shared/cluster/routes/http-labels.ts";
-import { holdWarnings } from "../../../shared/cluster/services/hold.ts";
-import { missingZone } from "../../../shared/cluster/services/schedule.ts";
-import { replicaDataRemarks } from "../../../shared/cluster/volumes/replica-data.ts";
-import { twoWriterWarnings } from "../../../shared/cluster/volumes/two-writers.ts";
+import { type Service, type ServiceSpec, serviceSpec } from "../../../shared/cluster/objects.ts";
 import { engineNetwork, isPlaceholder } from "../engine/engine-networks.ts";
-import { replacementWarnings } from "../payloads/payload-users.ts";
 import {
   type Answer,
   type ApiCall,
@@ -44,20 +41,8 @@ import {
 import { parseFilters } from "../request/filters.ts";
 import { requireManager } from "../request/manager.ts";
 import { knowsClusterVolumes } from "../volumes/volumes.ts";
-import { canaryWarnings } from "./canary-writes.ts";
-import { hostNetworkWarnings, withTaskNetworks } from "./host-network.ts";
-import { attachedChoice, attachedImage, withPin, withStoredDigest } from "./image-pins.ts";
-import { editMark, replicaWarnings } from "./kept-replicas.ts";
-import { oldEngineWarnings, refuseIgnoredRestrictions } from "./old-engines.ts";
-import { inventName, isNamedLike } from "./service-names.ts";
+import { attachedChoice, attachedImage } from "./image-pins.ts";
 import { encodeService, statusOfService, withDefaults } from "./service-view.ts";
-import {
-  createService,
-  rollBackService,
-  type ServiceWrite,
-  updateService,
-} from "./service-writes.ts";
-import { nameServerWarnings, olderNetworksWarnings, validateServiceSpec } from "./spec.ts";
 
 const FILTERS = ["name", "id", "label", "mode", "runtime"];
 
@@ -111,52 +96,6 @@ export async function postService(call: ApiCall): Promise<Answer> {
   return { status: 201, body: { ID: id, ...present({ Warnings: warnings }) } };
 }
 
-/** `given` is the client's spec, and `snapshot` has the new service. */
-export function creationWarnings(
-  snapshot: Snapshot,
-  given: ServiceSpec,
-  id: string,
-): readonly string[] {
-  return [
-    ...(warningsOf(given, snapshot.list("node")) ?? []),
-    ...orderWarnings(given),
-    ...replicaDataRemarks(snapshot.get("service", id)?.spec ?? given),
-    ...traefikWarnings(snapshot, id),
-  ];
-}
-
-/** `given` is the client's spec, and `snapshot` has the updated service. */
-export function updateWarnings(
-  snapshot: Snapshot,
-  given: ServiceSpec,
-  before: Service,
-): readonly string[] {
-  const service = findService(snapshot, before.id);
-  return [
-    ...(warningsOf(given, snapshot.list("node")) ?? []),
-    ...(isDatabase(snapshot, service) ? [] : orderWarnings(given)),
-    ...replacementWarnings(snapshot, before, service.spec),
-    ...canaryWarnings(snapshot, service),
-    ...holdWarnings(service.spec, before.spec),
-    ...replicaDataRemarks(service.spec, before.spec),
-    ...replicaWarnings(given, service.spec),
-    ...dataWarnings(snapshot, service),
-    ...traefikWarnings(snapshot, service.id),
-  ];
-}
-
-/** Also those that depend on this host's files. */
-function labelProblems(spec: ServiceSpec): readonly string[] {
-  const zone = missingZone(spec);
-  return [...serviceLabelProblems(spec), ...(zone ? [`${zone.problem}. ${zone.fix}`] : [])];
-}
-
-/** The checks that only a new service has to pass. */
-export function checkNewSpec(spec: ServiceSpec): void {
-  refuseNewProblems(labelProblems(spec));
-  if (lacksMemoryLimit(spec)) throw new InvalidParameterError(NO_MEMORY_LIMIT);
-}
-
 export async function postServiceUpdate(call: ApiCall): Promise<Answer> {
   const spec = await readSpec(call);
   checkMountTypes(call, spec);
@@ -187,30 +126,6 @@ async function readSpec(call: ApiCall): Promise<ServiceSpec> {
   return inStoredForm(await readRequest(call, serviceSpec));
 }
 
-export function inStoredForm(spec: ServiceSpec): ServiceSpec {
-  return withStoredLabels(withTaskNetworks(spec));
-}
-
-/** Refuses wrong labels that the update adds. A client that rolls back by itself sends the previous spec. */
-export function refuseAddedProblems(
-  snapshot: Snapshot,
-  reference: string,
-  spec: ServiceSpec,
-): void {
-  const problems = labelProblems(spec);
-  if (problems.length === 0) return;
-  const { spec: stored, previousSpec = stored } = findService(snapshot, reference);
-  refuseNewProblems(problems, [stored, previousSpec].flatMap(labelProblems));
-}
-
-/** Docker's text. A stored service with this problem can still be updated. */
-const NO_MEMORY_LIMIT = "memory swap provided, but no memory-limit was set";
-
-/** The Engine limits swap only together with memory. */
-function lacksMemoryLimit({ taskTemplate: { resources } }: ServiceSpec): boolean {
-  return (resources?.swapBytes ?? -1) !== -1 && resources?.limits?.memoryBytes === undefined;
-}
-
 /** Refuses cluster volumes in API versions that do not have them, with Docker's text. */
 function checkMountTypes(call: ApiCall, { taskTemplate }: ServiceSpec): void {
   const { mounts = [] } = taskTemplate.containerSpec;
@@ -230,40 +145,6 @@ async function checkNetworksSpan(call: ApiCall, { taskTemplate }: ServiceSpec): 
       `The network ${target} cannot be used with services. Only networks scoped to the swarm can be used, such as those created with the overlay driver.`,
     );
   }
-}
-
-/** Warnings for the CLI to print. Undefined without any. */
-function warningsOf(spec: ServiceSpec, nodes: readonly Node[]): readonly string[] | undefined {
-  const labelWarnings = publishLabelWarnings(spec.labels, [
-    ...(spec.endpointSpec?.ports ?? []),
-    ...httpRoutesOf(spec).map((route) => ({ publishedPort: publicPortOf(route) })),
-  ]);
-  const warnings = [
-    ...labelWarnings,
-    ...nameServerWarnings(spec),
-    ...olderNetworksWarnings(spec),
-    ...labelProblems(spec),
-    ...emptyHeaderWarnings(spec.labels, httpRoutesOf(spec)),
-    ...balanceWarnings(spec, nodes),
-    ...hostNetworkWarnings(spec),
-    ...(spec.taskTemplate.networks ?? []).flatMap(({ driverOpts }) =>
-      interfaceNameWarnings(driverOpts),
-    ),
-    ...oldEngineWarnings(spec, nodes),
-    ...(lacksMemoryLimit(spec) ? [NO_MEMORY_LIMIT] : []),
-  ];
-  return warnings.length === 0 ? undefined : warnings;
-}
-
-function orderWarnings(spec: ServiceSpec): readonly string[] {
-  return twoWriterWarnings(spec).map(({ problem, fix }) => `${problem}. ${fix}`);
-}
-
-function traefikWarnings(snapshot: Snapshot, serviceID: string): readonly string[] {
-  const service = snapshot.get("service", serviceID);
-  return (service ? traefikCauses(snapshot, service) : []).map(
-    ({ problem, fix }) => `${problem}. ${fix}`,
-  );
 }
 
 export async function deleteService(call: ApiCall): Promise<Answer> {

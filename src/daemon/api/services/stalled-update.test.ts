@@ -5,7 +5,7 @@ import { diagnoser } from "../../../manager/causes/diagnosis.ts";
 import { SimulatedCluster } from "../../../manager/orchestrator/testing/simulated-cluster.ts";
 import type { TaskSpec } from "../../../shared/cluster/objects.ts";
 import { makePort, type ServiceInit } from "../../../shared/cluster/testing/factories.ts";
-import { shownUpdateStatus } from "./job-status.ts";
+import { shownUpdateStatus } from "./service-view.ts";
 
 const START_FIRST = { parallelism: 1, order: "start-first" } as const;
 const HOST_PORT = [makePort({ publishMode: "host" })];

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { findService } from "../../../manager/store/queries/finders.ts";
 import { makeTask, type TaskInit } from "../../../shared/cluster/testing/factories.ts";
 import { testApi } from "../testing/test-api.ts";
-import { shownUpdateStatus } from "./job-status.ts";
+import { shownUpdateStatus } from "./service-view.ts";
 
 const api = testApi();
 

@@ -7,6 +7,9 @@ import { listOf, recordOf } from "../../../base/data/decode.ts";
 import { UnavailableError } from "../../../base/errors.ts";
 import { newID, type VolumeID } from "../../../base/ids.ts";
 import { shortList } from "../../../base/text/short-list.ts";
+import { checkDefinitionSize, checkObjectCount } from "../../../manager/control/limits.ts";
+import { rpcError } from "../../../manager/control/rpc-errors.ts";
+import { checkSequence } from "../../../manager/control/sequence.ts";
 import { findPayload, findVolume } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot, Transaction } from "../../../manager/store/store.ts";
 import { decodeValue } from "../../../shared/cluster/objects/schema.ts";
@@ -27,11 +30,8 @@ import {
   versionParam,
 } from "../request/call.ts";
 import { knowsVersion } from "../request/client-version.ts";
-import { rpcError } from "../request/errors.ts";
 import { Filters, readFilters } from "../request/filters.ts";
-import { checkDefinitionSize, checkObjectCount } from "../request/limits.ts";
 import { requireManager } from "../request/manager.ts";
-import { checkSequence } from "../request/sequence.ts";
 import { isFromManager } from "../server/leader.ts";
 import {
   encodeVolume,

@@ -6,12 +6,6 @@ import assert from "node:assert/strict";
 import type { Startable } from "../../../base/lifecycle.ts";
 import { silentLogger } from "../../../base/logger.ts";
 import { FakeClock } from "../../../base/testing/fake-clock.ts";
-import {
-  canRollBack,
-  rollBackService,
-  type ServiceUpdate,
-  updateService,
-} from "../../../daemon/api/services/service-writes.ts";
 import { presenceIn } from "../../../shared/cluster/nodes/node-state.ts";
 import {
   isTaskStateAtLeast,
@@ -34,6 +28,12 @@ import {
   type NodeInit,
 } from "../../../shared/cluster/testing/factories.ts";
 import { mustStop } from "../../../shared/protocol/assignment.ts";
+import {
+  canRollBack,
+  rollBackService,
+  type ServiceUpdate,
+  updateService,
+} from "../../control/services/service-writes.ts";
 import { fixedHostPortsOf } from "../../scheduler/node-info.ts";
 import type { Change, Snapshot, Store } from "../../store/store.ts";
 import { createMemoryStore } from "../../store/testing/memory-store.ts";

@@ -5,6 +5,7 @@ import {
   exposureOf,
   stepsToEncrypt,
 } from "../../../../manager/causes/traffic/encryption-causes.ts";
+import { refuseUnencryptedNodes } from "../../../../manager/control/networks/network-writes.ts";
 import {
   encryptsNewNetworks,
   hasEncryption,
@@ -13,7 +14,6 @@ import {
 } from "../../../../manager/store/queries/encryption.ts";
 import type { Snapshot } from "../../../../manager/store/store.ts";
 import type { Network } from "../../../../shared/cluster/objects.ts";
-import { refuseUnencryptedNodes } from "../../networks/network-writes.ts";
 import type { Answer, ApiCall } from "../../request/call.ts";
 import { requireManager } from "../../request/manager.ts";
 

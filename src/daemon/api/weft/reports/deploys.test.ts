@@ -4,11 +4,15 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { deployStateOf } from "../../../../manager/causes/deploy-state.ts";
 import { diagnoser } from "../../../../manager/causes/diagnosis.ts";
+import { promoteCanary } from "../../../../manager/control/services/canary-writes.ts";
+import {
+  createService,
+  rollBackService,
+  updateService,
+} from "../../../../manager/control/services/service-writes.ts";
 import { SimulatedCluster } from "../../../../manager/orchestrator/testing/simulated-cluster.ts";
 import type { Transaction } from "../../../../manager/store/store.ts";
 import type { ServiceSpec, TaskSpec } from "../../../../shared/cluster/objects.ts";
-import { promoteCanary } from "../../services/canary-writes.ts";
-import { createService, rollBackService, updateService } from "../../services/service-writes.ts";
 
 const image = (name: string, more: Partial<TaskSpec> = {}) => ({
   taskTemplate: { containerSpec: { image: name }, forceUpdate: 0, ...more },

@@ -1,9 +1,9 @@
 /** `/weft/promote`: continues an update whose canary waits. The path is Weft's own. */
 import { InvalidParameterError } from "../../../../base/errors.ts";
+import { promoteCanary } from "../../../../manager/control/services/canary-writes.ts";
 import { findService } from "../../../../manager/store/queries/finders.ts";
 import { type Answer, type ApiCall, strictBoolParam } from "../../request/call.ts";
 import { requireManager } from "../../request/manager.ts";
-import { promoteCanary } from "../../services/canary-writes.ts";
 
 export async function postPromote(call: ApiCall): Promise<Answer> {
   const { store } = requireManager(call.context);

@@ -27,38 +27,6 @@ export interface RollbackRequest {
   readonly User?: string;
 }
 
-export interface PlanAnswer {
-  /** Sorted by name. It lacks the refused ones. */
-  readonly Services: readonly PlannedService[];
-  /** The errors that the deploy would meet, as "service shop_web: …". */
-  readonly Refusals: readonly string[];
-  /** The other objects that change, as "secret shop_users". It lacks new ones, and those that a service's change shows. */
-  readonly Others: readonly string[];
-  readonly Warnings: readonly string[];
-  /** For a rollback, the release to which it returns. */
-  readonly Repeats?: number;
-}
-
-export interface CommitAnswer extends PlanAnswer {
-  /** The release to wait for. */
-  readonly Release: number;
-  /** False if nothing has changed since that release. */
-  readonly IsNew: boolean;
-}
-
-export interface PlannedService {
-  readonly Name: string;
-  /**
-   * `run`: a job without a change runs again. `retry`: so does a service whose last update has failed. `left` and
-   * `inactive`: the stack has the service, and the request does not. `database` and `job`: a rollback leaves it as it is.
-   */
-  readonly Action:
-    | ("create" | "change" | "keep" | "run" | "retry" | "remove")
-    | ("left" | "inactive" | "database" | "job");
-  /** The settings that change, as "image" or "env". */
-  readonly Fields?: readonly string[];
-}
-
 export interface StackAddress {
   readonly Service: string;
   /** As "https://shop.example.com/", or "192.0.2.1:8080/tcp". */

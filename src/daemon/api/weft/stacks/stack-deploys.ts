@@ -1,18 +1,31 @@
 /** `/weft/stacks/NAME/plan` and `/weft/stacks/NAME/releases`: the same writes, as a trial and for real. */
+
 import * as v from "valibot";
+import { recordOf } from "../../../../base/data/decode.ts";
+import { createNetwork } from "../../../../manager/control/networks/network-writes.ts";
+import { type ImageChoice } from "../../../../manager/control/services/stored-images.ts";
+import type { PlanAnswer } from "../../../../manager/releases/plan-answer.ts";
 import { servicesOfStack } from "../../../../manager/releases/running-release.ts";
+import { type Deploy, planDeploy } from "../../../../manager/releases/stack-plan.ts";
+import { type DeployRequest, decodeDeploy } from "../../../../manager/releases/stack-request.ts";
+import {
+  asRelease,
+  type Plan,
+  refusalOf,
+  refuse,
+  touchedIn,
+} from "../../../../manager/releases/stack-writes.ts";
+import type { Transaction } from "../../../../manager/store/store.ts";
 import { trialOn } from "../../../../manager/store/trial.ts";
-import { createNetwork } from "../../networks/network-writes.ts";
+import { setChange } from "../../changes/changed-object.ts";
 import { addNetwork, checkLocalNames } from "../../networks/networks.ts";
-import type { Answer, ApiCall } from "../../request/call.ts";
+import { type Answer, type ApiCall, param } from "../../request/call.ts";
+import { readBody } from "../../request/http.ts";
 import { requireManager } from "../../request/manager.ts";
-import { choiceOfDeploy, type ImageChoice, imageChoice } from "../../services/image-pins.ts";
+import { choiceOfDeploy, imageChoice } from "../../services/image-pins.ts";
 import { refuseUnbuilt } from "../../services/stack-builds.ts";
-import type { PlanAnswer } from "./stack-answers.ts";
-import { type Deploy, planDeploy } from "./stack-plan.ts";
-import { type DeployRequest, readDeploy } from "./stack-request.ts";
+import { parseJson } from "../../wire/parse-json.ts";
 import { twinRefusals } from "./stack-twins.ts";
-import { commit, refusalOf, refuse } from "./stack-writes.ts";
 
 /** The header that carries the images to the leader. */
 const IMAGES_HEADER = "x-weft-images";
@@ -88,4 +101,20 @@ async function takenNames(call: ApiCall, { networks }: DeployRequest): Promise<r
 
 export function nowOf(call: ApiCall): string {
   return new Date(call.context.clock.now()).toISOString();
+}
+
+/** Makes the plan's writes for real. */
+export async function commit(call: ApiCall, planIn: (tx: Transaction) => Plan): Promise<Answer> {
+  const { store } = requireManager(call.context);
+  const body = await store.update((tx) => asRelease(tx, planIn(tx)));
+  setChange(call.response, `stack ${param(call, "name")} release ${body.Release}`, touchedIn(body));
+  return { status: 200, body };
+}
+
+/** A larger request is refused. It has the content of all configs and secrets of a stack. */
+const BODY_BYTES_MAX = 32 * 1024 * 1024;
+
+export async function readDeploy(call: ApiCall): Promise<DeployRequest> {
+  const bytes = await readBody(call.request, call.response, BODY_BYTES_MAX);
+  return decodeDeploy(param(call, "name"), recordOf(parseJson(bytes.toString("utf8"))));
 }

@@ -3,10 +3,10 @@
  * survives an expired login, and removes the image with its last release.
  */
 import { InvalidParameterError } from "../../../../base/errors.ts";
+import { isImageReference } from "../../../../manager/control/services/image-reference.ts";
 import { required, struct, text } from "../../../../shared/cluster/objects/schema.ts";
 import { type Answer, type ApiCall, readRequest } from "../../request/call.ts";
 import { requireManager } from "../../request/manager.ts";
-import { isImageReference } from "../../services/image-reference.ts";
 
 const pullRequest = struct("weft.PullRequest", {
   image: required("Image", text, ""),

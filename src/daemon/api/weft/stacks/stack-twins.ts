@@ -2,6 +2,7 @@
 import { recordOf } from "../../../../base/data/decode.ts";
 import { declares } from "../../../../manager/orchestrator/placement/databases.ts";
 import { servicesOfStack } from "../../../../manager/releases/running-release.ts";
+import type { DeployRequest } from "../../../../manager/releases/stack-request.ts";
 import { isJob, type Mount, type ServiceSpec } from "../../../../shared/cluster/objects.ts";
 import { sameValue } from "../../../../shared/cluster/same-value.ts";
 import { followsVolumes } from "../../../../shared/cluster/volumes/local-volumes.ts";
@@ -15,7 +16,6 @@ import { imageByName } from "../../../../shared/docker/id-prefixes.ts";
 import { jsonOf } from "../../engine/engine-proxy.ts";
 import type { ApiCall } from "../../request/call.ts";
 import { requireManager } from "../../request/manager.ts";
-import type { DeployRequest } from "./stack-request.ts";
 
 /**
  * The manager knows an image's `VOLUME`s from a service that has had a task, or from its own Engine. Otherwise the plan

@@ -1,9 +1,10 @@
 /** The plan and the commit of a deploy, and a stack's addresses. */
 import assert from "node:assert/strict";
 import { it } from "node:test";
+import type { CommitAnswer, PlanAnswer } from "../../../../manager/releases/plan-answer.ts";
 import { isReleaseRecord } from "../../../../manager/store/records/releases.ts";
 import { testApi } from "../../testing/test-api.ts";
-import type { CommitAnswer, PlanAnswer, PlanRequest } from "./stack-answers.ts";
+import type { PlanRequest } from "./stack-answers.ts";
 
 const api = testApi();
 

@@ -3,6 +3,9 @@
  * connection, so nothing writes there but the rsync that the command starts and waits for.
  */
 import { defined } from "../../../../base/data/defined.ts";
+import { createPayload } from "../../../../manager/control/payloads/payload-writes.ts";
+import { createService } from "../../../../manager/control/services/service-writes.ts";
+import { withPin } from "../../../../manager/control/services/stored-images.ts";
 import { findNode } from "../../../../manager/store/queries/finders.ts";
 import type { Transaction } from "../../../../manager/store/store.ts";
 import { servicesOn } from "../../../../manager/volume-moves/move-users.ts";
@@ -18,9 +21,6 @@ import {
   type VolumePlace,
 } from "../../../../shared/cluster/objects.ts";
 import { isComposeService } from "../../../../shared/cluster/volumes/project-mounts.ts";
-import { createPayload } from "../../payloads/payload-writes.ts";
-import { withPin } from "../../services/image-pins.ts";
-import { createService } from "../../services/service-writes.ts";
 import { IDENTITY_NAME, RSYNC_PORT, VOLUMES_PATH } from "./move-answer.ts";
 
 export interface PartsInit {

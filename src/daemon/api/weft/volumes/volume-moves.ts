@@ -4,6 +4,8 @@ import * as v from "valibot";
 import { InvalidParameterError } from "../../../../base/errors.ts";
 import { newID } from "../../../../base/ids.ts";
 import { nodeName, slotName, someOf } from "../../../../manager/causes/words.ts";
+import { networkCreateRequest } from "../../../../manager/control/networks/network-request.ts";
+import { isImageReference } from "../../../../manager/control/services/image-reference.ts";
 import { markOf, unusableCopies } from "../../../../manager/local-volumes/move-marks.ts";
 import { findNode } from "../../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../../manager/store/store.ts";
@@ -26,8 +28,6 @@ import { addNetwork } from "../../networks/networks.ts";
 import { type Answer, type ApiCall, bodyOf, param } from "../../request/call.ts";
 import { requireManager } from "../../request/manager.ts";
 import { imagePin } from "../../services/image-pins.ts";
-import { isImageReference } from "../../services/image-reference.ts";
-import { networkCreateRequest } from "../../wire/network-create.ts";
 import type { MovableAnswer, MoveEndAnswer, VolumeMoveAnswer } from "./move-answer.ts";
 import { createParts } from "./move-parts.ts";
 
