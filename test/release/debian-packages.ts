@@ -7,7 +7,7 @@ import { runOk } from "../../src/lab/process.ts";
 import { PREVIOUS_RELEASE } from "../support/earlier-version.ts";
 
 /** The latest release. */
-export const EARLIER = { version: "0.8.0", commit: PREVIOUS_RELEASE };
+export const EARLIER = { version: "0.9.0", commit: PREVIOUS_RELEASE };
 const BUILD_MS = 1_200_000;
 
 /** Builds this checkout's package as users do. Resolves with its path in `dist/`. */

@@ -91,7 +91,7 @@ describe("Weft's rpm and tarball", { skip: skip ?? false }, () => {
     assert.deepEqual(tarball, [...deb, ...own].toSorted());
   });
 
-  it("sort after the packages of 0.8.0, and before the release", async () => {
+  it("sort after the packages of 0.9.0, and before the release", async () => {
     const version = await runOk([
       "rpm",
       "-qp",
@@ -102,7 +102,7 @@ describe("Weft's rpm and tarball", { skip: skip ?? false }, () => {
     const deb = await runOk(["dpkg-deb", "-f", await fileOf("debian", "earlier"), "Version"]);
     assert.equal(deb.trim(), version);
     const pairs = [
-      ["0.8.0", version],
+      ["0.9.0", version],
       [version, version.replace(/~.*/, "")],
     ] as const;
     for (const [earlier, later] of pairs) {

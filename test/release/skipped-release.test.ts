@@ -72,7 +72,7 @@ test("a cluster of 0.1.0 works again after a reboot of its hosts", { skip }, asy
   await swarm.create("later", ...uses, "nginx");
 });
 
-test("a cluster of 0.7.0 keeps its tasks if it then passes through 0.8.0", { skip }, async () => {
+test("a cluster of 0.8.0 keeps its tasks if it then passes through 0.9.0", { skip }, async () => {
   await using earlier = await EarlierVersion.extract(REFUSED_RELEASE);
   await using swarm = await twoHosts();
   await refusedOn(swarm, earlier.program);

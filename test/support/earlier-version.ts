@@ -14,10 +14,10 @@ const execute = promisify(execFile);
 export const FIRST_RELEASE = "39ba123";
 /** Version 0.2.0. This one reads its files, but opens no session with it. */
 export const SECOND_RELEASE = "6144e7a";
-/** Version 0.7.0, the latest release whose running host this one refuses. */
-export const REFUSED_RELEASE = "c69c986a";
-/** Version 0.8.0, the release before this one. */
-export const PREVIOUS_RELEASE = "db3dace3";
+/** Version 0.8.0, the latest release whose running host this one refuses. */
+export const REFUSED_RELEASE = "db3dace3";
+/** Version 0.9.0, the release before this one. */
+export const PREVIOUS_RELEASE = "57d5442f";
 
 export class EarlierVersion implements AsyncDisposable {
   readonly #directory: string;

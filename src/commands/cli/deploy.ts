@@ -104,7 +104,10 @@ export const deployCommand: Command = {
       const ask = (path: string, json: PlanRequest) =>
         askAboutReleases(options.host, `${pathOf(stack)}/${path}`, json);
       // A wrong file is refused before the build, which can take minutes.
-      const plan = checked((await ask("plan", requestOf(options, checking))) as PlanAnswer);
+      const plan = withoutRefusals(
+        (await ask("plan", requestOf(options, checking))) as PlanAnswer,
+        "the file",
+      );
       const releases = (await get(`${pathOf(stack)}/releases`)) as readonly ReleaseAnswer[];
       if (source.isConverted && releases.length === 0) warn(conversionWarning(plan.Services));
       if (options["dry-run"]) {
@@ -173,13 +176,6 @@ function unusedBuilds({ stack, build }: Source, { Services }: PlanAnswer): reado
         Name === `${stack.name}_${key}` && (Action === "create" || Fields.includes("image")),
     );
   return (build?.images ?? []).flatMap(({ key, name }) => (takesBuild(key) ? [] : name));
-}
-
-function checked(plan: PlanAnswer): PlanAnswer {
-  // A manager of 0.8.0 makes a plan, but cannot commit it.
-  if (!Object.hasOwn(plan, "Others"))
-    throw new SystemError("this command needs version 0.9.0 or later: upgrade the managers");
-  return withoutRefusals(plan, "the file");
 }
 
 /** `unbuilt`: the services whose images a dry run has not built. */

@@ -1,6 +1,6 @@
 /** The requests with which `weft deploy` and `weft rollback` plan and commit a release. */
 import { constants, hostname, userInfo } from "node:os";
-import { InvalidParameterError, NotFoundError, SystemError } from "../../base/errors.ts";
+import { InvalidParameterError } from "../../base/errors.ts";
 import { plainText } from "../../base/text/plain-text.ts";
 import { command } from "../../base/text/shell-command.ts";
 import type { CommitAnswer, PlanAnswer } from "../../manager/releases/plan-answer.ts";
@@ -64,9 +64,7 @@ export async function askAboutReleases(
     if (json === undefined) return await askDaemon(host, path);
     return await askDaemon(host, path, "POST", { json, timeoutMs: REQUEST_MS_MAX });
   } catch (error) {
-    if (error instanceof UsageError) throw new InvalidParameterError(error.message);
-    if (!(error instanceof NotFoundError)) throw error;
-    throw new SystemError("this command needs version 0.9.0 or later: upgrade the managers");
+    throw error instanceof UsageError ? new InvalidParameterError(error.message) : error;
   }
 }
 

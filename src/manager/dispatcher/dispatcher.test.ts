@@ -430,7 +430,7 @@ test("a node keeps the version of its hello after a report", async () => {
   await using cluster = await LoopbackCluster.start();
   const { identity, say } = await speaker(cluster);
   const described = () => cluster.store.view().get("node", identity.nodeID)?.description;
-  const version = "0.8.0";
+  const version = "0.9.0";
   say({ case: "hello", value: { description: encodeDescription(describeHost("n1")), version } });
   assert.equal((await eventually("described", described)).version, version);
   const description = encodeDescription(describeHost("renamed"));

@@ -122,13 +122,13 @@ test("a caller without certificate gets no session", async () => {
   );
 });
 
-test("a node before 0.8.0 gets no session, and stays a member", async () => {
+test("a node before 0.9.0 gets no session, and stays a member", async () => {
   await using cluster = await LoopbackCluster.start();
   const credentials = memberCredentials((await cluster.join("n1")).material);
   const answerTo = (version: string) => tryStream(cluster.addr, credentials, "", version);
-  for (const old of ["", "0.1.0", "0.7.0", "0.7.3"])
-    assert.match(await answerTo(old), /before 0\.8\.0.*upgrade the node.*through 0\.8\.0/, old);
-  for (const version of ["0.8.0", "0.10.0", "1.0.0"])
+  for (const old of ["", "0.1.0", "0.8.0", "0.8.3"])
+    assert.match(await answerTo(old), /before 0\.9\.0.*upgrade the node.*through 0\.9\.0/, old);
+  for (const version of ["0.9.0", "0.10.0", "1.0.0"])
     assert.equal(await answerTo(version), "welcome");
   assert.equal(await tryStream(cluster.addr, credentials), "welcome");
 });

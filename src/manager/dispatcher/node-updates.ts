@@ -17,7 +17,7 @@ import type { TunnelKeys } from "../../shared/protocol/assignment.ts";
 import type { NodeCertificates } from "../../shared/protocol/host-certificates.ts";
 import { awaitedDirectories, mayAwaitDirectories } from "../local-volumes/awaited-directories.ts";
 import { concernsCertificates } from "../store/queries/route-certificates.ts";
-import { askedOf, devicePathsOfService, wantedDevices } from "../store/queries/wanted-devices.ts";
+import { devicePathsOfService, wantedDevices } from "../store/queries/wanted-devices.ts";
 import type { Change, Snapshot, Store } from "../store/store.ts";
 import type { Attachments } from "./attachments.ts";
 import { DirtySet, type TakenChanges } from "./dirty-set.ts";
@@ -179,7 +179,7 @@ export class NodeUpdates {
       if (this.#certificates !== undefined) session.syncCertificates(this.#certificates);
       session.syncMesh(this.#mesh);
       if (this.#tunnelKeys !== undefined) session.syncTunnelKeys(this.#tunnelKeys);
-      session.syncWantedDevices(askedOf(snapshot.get("node", nodeID), this.#devices));
+      session.syncWantedDevices(this.#devices);
       session.syncAwaitedDirectories(this.#directories);
       if (areNetworksDirty || changes.sessions.has(nodeID)) {
         session.syncNetworks(networksShownTo(snapshot, session.overlayIDs));

@@ -1,12 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { silentLogger } from "../../base/logger.ts";
-import { NODE_FEATURES } from "../../shared/cluster/nodes/node-features.ts";
 import type { ServiceSpec } from "../../shared/cluster/objects.ts";
 import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { diagnoser } from "../causes/diagnosis.ts";
 import { forgetCopies } from "../local-volumes/volume-choices.ts";
-import type { SimulatedCluster } from "../orchestrator/testing/simulated-cluster.ts";
 import {
   claims,
   database,
@@ -21,17 +19,9 @@ import { planOneOff } from "./plan-one-off.ts";
 const REQUEST = { service: "db", command: ["sh"] };
 const NEVER = new AbortController().signal;
 
-async function setFeatures(cluster: SimulatedCluster, id: string, features: readonly string[]) {
-  await cluster.store.update((tx) => {
-    const { description = assert.fail(), ...node } = tx.get("node", id) ?? assert.fail();
-    tx.put("node", { ...node, description: { ...description, features } });
-  });
-}
-
 /** `db` runs on n1, which is the fuller node. */
 async function setUp(spec: Partial<ServiceSpec> = {}, mounts?: []) {
   const cluster = await database({ labels: STAY, ...spec }, mounts);
-  for (const id of ["n1", "n2"]) await setFeatures(cluster, id, NODE_FEATURES);
   const lead = () => {
     const leader = new OneOffs({ store: cluster.store, clock: cluster.clock, log: silentLogger });
     leader.start();
@@ -96,15 +86,6 @@ test("a replica without data joins the one-off that fills its volume", async () 
   assert.equal(cluster.spread("app"), `${nodeID}:1`);
 });
 
-test("an old node is refused if it has the data, and is passed over otherwise", async () => {
-  await using world = await setUp();
-  await setFeatures(world.cluster, "n1", []);
-  await assert.rejects(world.oneOffs.create(REQUEST), /n1: it needs Weft 0\.9\.0 or later/);
-  await using stateless = await setUp({}, []);
-  await setFeatures(stateless.cluster, "n1", []);
-  assert.equal((await stateless.started()).nodeID, "n2");
-});
-
 test("a one-off lives while its client asks, and ends a minute after the last question", async () => {
   await using world = await setUp();
   const { id } = await world.started();
@@ -145,7 +126,6 @@ for (const service of ["db", "restore"]) {
   for (const free of ["n2", "n3"]) {
     test(`a one-off of ${service} right after 'weft volume forget' gets the replica's new node, ${free}`, async () => {
       await using cluster = await stayingCluster(["n1", "n2", "n3"]);
-      for (const id of ["n1", "n2", "n3"]) await setFeatures(cluster, id, NODE_FEATURES);
       const setAvailability = async (availability: "active" | "pause", ...ids: string[]) => {
         for (const id of ids) await cluster.changeNode(id, { availability });
       };

@@ -2,7 +2,6 @@
 import { defined, present } from "../../base/data/defined.ts";
 import { ConflictError } from "../../base/errors.ts";
 import { commandLine } from "../../base/text/shell-command.ts";
-import { ONE_OFF_TASKS } from "../../shared/cluster/nodes/node-features.ts";
 import { isJob, type Node, type Service, type Task } from "../../shared/cluster/objects.ts";
 import { asReplica } from "../../shared/cluster/tasks/one-off.ts";
 import { isInPhase, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
@@ -131,8 +130,5 @@ function refusalOf(snapshot: Snapshot, task: Task, node: Node): string | undefin
   if (obstacle?.kind === "availability") return `its availability is ${obstacle.availability}`;
   const info = new NodeInfo(node, usageOf(snapshot.tasksOfNode(node.id)));
   const pipeline = new Pipeline(task, snapshot, new VolumeUses(snapshot));
-  if (!pipeline.accepts(info)) return pipeline.explain([info]);
-  return node.description?.features?.includes(ONE_OFF_TASKS)
-    ? undefined
-    : "it needs Weft 0.9.0 or later. Upgrade it, or use 'docker exec'";
+  return pipeline.accepts(info) ? undefined : pipeline.explain([info]);
 }

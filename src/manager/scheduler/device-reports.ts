@@ -6,7 +6,7 @@ import { isWritable } from "../../shared/cluster/tasks/failover.ts";
 import { asReplica } from "../../shared/cluster/tasks/one-off.ts";
 import { hasEnded, isDeferred, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { soughtPathsOf } from "../../shared/cluster/volumes/project-mounts.ts";
-import { askedOf, devicePathsOf, wantedDevices } from "../store/queries/wanted-devices.ts";
+import { devicePathsOf, wantedDevices } from "../store/queries/wanted-devices.ts";
 import type { Snapshot } from "../store/store.ts";
 
 /**
@@ -22,9 +22,7 @@ export function awaitsDeviceReports(task: Task, snapshot: Snapshot): boolean {
   return snapshot
     .list("node")
     .filter((node) => (nodeID ?? node.id) === node.id && nodeStateOf(node).kind === "ready")
-    .some((node) =>
-      askedOf(node, paths).some((path) => node.description?.devices?.[path] === undefined),
-    );
+    .some((node) => paths.some((path) => node.description?.devices?.[path] === undefined));
 }
 
 /** A global service's task has its node, and creates its paths there. */

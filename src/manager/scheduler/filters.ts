@@ -8,16 +8,12 @@ import {
   parseConstraints,
   unmetExpression,
 } from "../../shared/cluster/nodes/constraints.ts";
-import { PROJECT_MOUNTS } from "../../shared/cluster/nodes/node-features.ts";
 import { nodeStateOf } from "../../shared/cluster/nodes/node-state.ts";
 import type { Mount, Node, Placement, Task } from "../../shared/cluster/objects.ts";
 import { isSamePlugin } from "../../shared/cluster/plugin-names.ts";
 import { containerOptionsOf } from "../../shared/cluster/tasks/container-labels.ts";
-import { packKeyOf } from "../../shared/cluster/tasks/packs.ts";
-import { hasDirectories, hasVolume, sourceOf } from "../../shared/cluster/volumes/local-volumes.ts";
-import { replacesUnnamed } from "../../shared/cluster/volumes/project-mounts.ts";
-import type { ClosedCopy } from "../local-volumes/closed-copies.ts";
-import { closedCopyOn } from "../local-volumes/closed-copies.ts";
+import { hasDirectories } from "../../shared/cluster/volumes/local-volumes.ts";
+import { type ClosedCopy, closedCopyOn } from "../local-volumes/closed-copies.ts";
 import { hasEncryption, whyNotEncrypting } from "../store/queries/encryption.ts";
 import { devicePathsOf } from "../store/queries/wanted-devices.ts";
 import type { Snapshot } from "../store/store.ts";
@@ -39,7 +35,6 @@ export type Obstacle =
   | { readonly kind: "forbidden-options" }
   | { readonly kind: "device"; readonly path: string }
   | { readonly kind: "path"; readonly path: string }
-  | { readonly kind: "project-mounts" }
   | { readonly kind: "host-port"; readonly port: string }
   | { readonly kind: "max-replicas"; readonly limit: number }
   | ({ readonly kind: "unusable-copy" } & ClosedCopy)
@@ -193,21 +188,6 @@ const presentPaths: FilterFactory = (task, snapshot) => {
   };
 };
 
-/** A node of 0.8.0 would reject a pack, and would not fill a new volume from the replica's anonymous one. */
-const projectMounts: FilterFactory = (task) => {
-  const { mounts = [] } = task.spec.containerSpec;
-  const hasPack = mounts.some((mount) => packKeyOf(mount) !== undefined);
-  const volumes = mounts.filter(replacesUnnamed).map((mount) => sourceOf(task, mount));
-  if (!hasPack && volumes.length === 0) return undefined;
-  return {
-    accepts: ({ node }) =>
-      node.description?.features?.includes(PROJECT_MOUNTS) === true ||
-      (!hasPack && volumes.every((name) => hasVolume(node, name) === true)),
-    explain: (nodes) => `Weft is too old for the project's mounts on ${count(nodes)}`,
-    obstacles: () => [{ kind: "project-mounts" }],
-  };
-};
-
 const hostPort: FilterFactory = (task) => {
   const ports = fixedHostPortsOf(task);
   if (ports.length === 0) return undefined;
@@ -293,7 +273,6 @@ export const FILTERS: readonly FilterFactory[] = [
   allowedOptions,
   presentDevices,
   presentPaths,
-  projectMounts,
   hostPort,
   maxReplicas,
   clusterVolumes,

@@ -1,7 +1,7 @@
 /** Only neighbouring releases work together. An older one gets no session, and nothing takes over its running host. */
 import { ConflictError, NotImplementedError } from "../../base/errors.ts";
 
-const PREVIOUS = "0.8.0";
+const PREVIOUS = "0.9.0";
 
 /** `version` is that of a node, a manager or a keeper. An empty one counts as old. */
 export function isOldRelease(version: string): boolean {

@@ -52,9 +52,9 @@ test("the keeper survives its daemon, and the next daemon finds it", { skip }, a
   assert.equal(await host.execOk(["ss", "-Hltn"]), "");
 
   // The keeper of an old release stays, and the next daemon names the step.
-  await host.exec([...LAUNCHER, "0.7.0+abc"]);
-  assert.match((await host.exec([...LAUNCHER, "0.9.0"])).stderr, /before 0\.8\.0: reboot it/);
-  assert.equal((await client.status()).version, "0.7.0+abc");
+  await host.exec([...LAUNCHER, "0.8.0+abc"]);
+  assert.match((await host.exec([...LAUNCHER, "0.10.0"])).stderr, /before 0\.9\.0: reboot it/);
+  assert.equal((await client.status()).version, "0.8.0+abc");
 });
 
 test("a keeper of another version takes over without a gap", { skip }, async () => {

@@ -1,6 +1,5 @@
 /** `weft logs` */
 import { setTimeout as sleep } from "node:timers/promises";
-import { NotFoundError, SystemError } from "../../../base/errors.ts";
 import { parseDuration } from "../../../base/text/duration.ts";
 import { plainText } from "../../../base/text/plain-text.ts";
 import { streamFromDaemon } from "../ask-daemon.ts";
@@ -90,18 +89,7 @@ async function openLogs(
   for (const name of names) query.append("name", name);
   for (const position of after ?? []) query.append("after", position.join());
   const path = after === undefined ? "/weft/logs" : "/weft/logs/further";
-  try {
-    return await streamFromDaemon(
-      host,
-      `${path}?${query.toString()}`,
-      new AbortController().signal,
-    );
-  } catch (error) {
-    if (!(error instanceof NotFoundError) || error.message !== "page not found") throw error;
-    throw new SystemError(
-      "this command needs managers of version 0.9.0 or later. Until then, use 'docker service logs'",
-    );
-  }
+  return await streamFromDaemon(host, `${path}?${query.toString()}`, new AbortController().signal);
 }
 
 async function print(text: string): Promise<void> {

@@ -1,6 +1,6 @@
 /** `weft run` */
 import { defined, present } from "../../../base/data/defined.ts";
-import { messageOf, NotFoundError, SystemError, WeftError } from "../../../base/errors.ts";
+import { messageOf, WeftError } from "../../../base/errors.ts";
 import type { RunAnswer } from "../../../daemon/api/weft/runs/run-answers.ts";
 import type { RunRequest } from "../../../daemon/api/weft/runs/runs.ts";
 import { askDaemon } from "../ask-daemon.ts";
@@ -88,12 +88,5 @@ function variableOf(text: string): readonly string[] {
 
 async function create(host: string | undefined, service: string, json: RunRequest) {
   const path = `/weft/runs?service=${encodeURIComponent(service)}`;
-  try {
-    return (await askDaemon(host, path, "POST", { json })) as RunAnswer;
-  } catch (error) {
-    if (!(error instanceof NotFoundError) || error.message !== "page not found") throw error;
-    throw new SystemError(
-      "this command needs managers of version 0.9.0 or later. Until then, use 'docker exec'",
-    );
-  }
+  return (await askDaemon(host, path, "POST", { json })) as RunAnswer;
 }

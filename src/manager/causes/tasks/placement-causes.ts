@@ -234,11 +234,6 @@ function wordsOf(subject: Subject, obstacle: Obstacle, node: Node): Advice & { r
         reason: `the path ${obstacle.path} is missing, and another node has it or is to write it`,
         fix: "Let the task run on that node, or create the path on this one.",
       };
-    case "project-mounts":
-      return {
-        reason: "the project's mounts need Weft 0.9.0",
-        fix: "Upgrade the node.",
-      };
     case "host-port":
       return {
         reason: `another task has the host-mode port ${obstacle.port}`,

@@ -3,8 +3,7 @@
  * So no task fails for the lack of a device, or starts on a new directory while another node has the old one.
  */
 import { onceForEach } from "../../../base/data/memo.ts";
-import { PROJECT_MOUNTS } from "../../../shared/cluster/nodes/node-features.ts";
-import type { Node, Service, TaskSpec } from "../../../shared/cluster/objects.ts";
+import type { Service, TaskSpec } from "../../../shared/cluster/objects.ts";
 import { containerOptionsOf } from "../../../shared/cluster/tasks/container-labels.ts";
 import { soughtPathsOf } from "../../../shared/cluster/volumes/project-mounts.ts";
 import type { Snapshot } from "../store.ts";
@@ -29,12 +28,6 @@ export function devicePathsOfService({ spec }: Service): readonly string[] {
   if (container === undefined) return [];
   const sought = soughtPathsOf(spec.labels ?? {}, container.mounts);
   return [...devicePathsOf(spec.taskTemplate), ...sought.filter((it) => it.length <= LENGTH_MAX)];
-}
-
-/** The paths that this node can look for. */
-export function askedOf(node: Node | undefined, paths: readonly string[]): readonly string[] {
-  const looksAnywhere = node?.description?.features?.includes(PROJECT_MOUNTS) === true;
-  return looksAnywhere ? paths : paths.filter((path) => IN_DEV.test(path));
 }
 
 /** Sorted, the devices first. */
