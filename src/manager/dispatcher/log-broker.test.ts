@@ -128,10 +128,10 @@ test("when followed, a node that was away is asked again for the missed lines", 
   back.lines = [{ ...line("t1", "after"), timestamp: "2026-01-01T00:00:01Z" }];
   await eventually("it goes on", () => seen.at(-1) === "after");
   assert.deepEqual(
-    asked.map(({ tail, since }) => [tail, since]),
+    asked.map(({ tail, after }) => [tail, after]),
     [
       [5, undefined],
-      [undefined, "1767225600.000000001"],
+      [5, { t1: "2026-01-01T00:00:00.000000001Z" }],
     ],
   );
   controller.abort();
@@ -163,10 +163,9 @@ test("followed, of two tasks of a node that was away no line is missing, and non
   ];
   /** A node's answer to a subscription, out of these lines. */
   const answer = async (wanted: LogSubscription | undefined, there: readonly TaskLogMessage[]) => {
-    const { id, taskIDs, since = "0" } = wanted ?? assert.fail("not asked");
+    const { id, taskIDs, after } = wanted ?? assert.fail("not asked");
     const lines = there.filter(
-      ({ taskID, timestamp }) =>
-        taskIDs.includes(taskID) && Date.parse(timestamp) / 1_000 >= Number(since),
+      ({ taskID, timestamp }) => taskIDs.includes(taskID) && timestamp > (after?.[taskID] ?? ""),
     );
     const request = { subscriptionId: id, lines: lines.map(encodeLogLine) };
     await broker.publish("n1", Readable.from([create(PublishLogsRequestSchema, request)]));

@@ -7,7 +7,6 @@ import type { Clock, Timer } from "../../base/clock.ts";
 import { ForbiddenError, NotFoundError, UnavailableError } from "../../base/errors.ts";
 import { newID } from "../../base/ids.ts";
 import { shortList } from "../../base/text/short-list.ts";
-import { LOG_POSITIONS } from "../../shared/cluster/nodes/node-features.ts";
 import { isTerminal } from "../../shared/cluster/objects.ts";
 import type { LogSubscription, TaskLogMessage } from "../../shared/protocol/assignment.ts";
 import type { PublishLogsRequest } from "../../shared/protocol/gen/weft_pb.ts";
@@ -28,10 +27,7 @@ const LAST_LINES_MS_MAX = 10_000;
 interface NodeStream {
   readonly id: string;
   readonly nodeID: string;
-  /** By task, the time of the last line that had arrived before this request. */
-  readonly tasks: ReadonlyMap<string, string | undefined>;
-  /** The node may send lines again that are older than those. */
-  readonly mayRepeat: boolean;
+  readonly taskIDs: ReadonlySet<string>;
   readonly queue: LineQueue;
   readonly reader: Reader;
 }
@@ -100,11 +96,9 @@ export class LogBroker {
         if (stream === undefined) throw new NotFoundError("no reader is left for these lines");
         if (stream.nodeID !== nodeID)
           throw new ForbiddenError("these lines were requested from another node");
-        const { tasks, reader, mayRepeat, queue } = stream;
-        const own = request.lines.filter(({ taskId }) => tasks.has(taskId));
-        const lines = own
-          .map((line) => decodeLogLine(line, nodeID))
-          .filter(({ taskID, timestamp }) => !mayRepeat || timestamp > (tasks.get(taskID) ?? ""));
+        const { taskIDs, reader, queue } = stream;
+        const own = request.lines.filter(({ taskId }) => taskIDs.has(taskId));
+        const lines = own.map((line) => decodeLogLine(line, nodeID));
         for (const line of lines) if (!line.isError) reader.last.set(line.taskID, line.timestamp);
         await queue.push(lines);
       }
@@ -131,34 +125,24 @@ export class LogBroker {
   #askNodes(reader: Reader): void {
     for (const [nodeID, taskIDs] of unaskedTasks(this.#store.view(), reader)) {
       const session = this.#sessionOf(nodeID);
-      if (session === undefined) {
-        reader.missing.set(nodeID, `node ${nodeID} is not available`);
-        continue;
-      }
-      const entries = taskIDs.map((id) => [id, reader.last.get(id)] as const);
-      const groups = Map.groupBy(entries, ([, time]) => time === undefined);
-      // Two requests: everything from tasks without lines, and only newer lines from the others.
-      for (const tasks of groups.values()) this.#ask(session, reader, new Map(tasks));
+      if (session === undefined) reader.missing.set(nodeID, `node ${nodeID} is not available`);
+      else this.#ask(session, reader, taskIDs);
     }
   }
 
-  #ask(session: NodeSession, reader: Reader, tasks: NodeStream["tasks"]): void {
-    const taskIDs = [...tasks.keys()];
+  /** Requests the lines behind those that the reader has. */
+  #ask(session: NodeSession, reader: Reader, taskIDs: readonly string[]): void {
     for (const taskID of taskIDs) reader.asked.add(taskID);
-    const { nodeID } = session;
-    const { features = [] } = this.#store.view().get("node", nodeID)?.description ?? {};
-    const mayRepeat = !features.includes(LOG_POSITIONS);
     const stream: NodeStream = {
       id: newID(),
-      nodeID,
-      tasks,
-      mayRepeat,
+      nodeID: session.nodeID,
+      taskIDs: new Set(taskIDs),
       queue: reader.queue(),
       reader,
     };
     this.#streams.set(stream.id, stream);
-    const wanted = goingOn(reader.subscription, tasks);
-    session.subscribeLogs({ ...wanted, id: stream.id, taskIDs });
+    const after = Object.fromEntries([...reader.last].filter(([id]) => stream.taskIDs.has(id)));
+    session.subscribeLogs({ ...reader.subscription, id: stream.id, taskIDs, after });
   }
 
   #finish(stream: NodeStream): void {
@@ -171,7 +155,7 @@ export class LogBroker {
     const { nodeID, reader } = stream;
     if (!this.#streams.has(stream.id)) return;
     reader.missing.set(nodeID, `node ${nodeID} disconnected unexpectedly`);
-    if (reader.subscription.follow) for (const id of stream.tasks.keys()) reader.asked.delete(id);
+    if (reader.subscription.follow) for (const id of stream.taskIDs) reader.asked.delete(id);
     this.#finish(stream);
   }
 
@@ -206,17 +190,6 @@ function unaskedTasks(snapshot: Snapshot, reader: Reader): ReadonlyMap<string, s
     byNode.set(task.nodeID, [...(byNode.get(task.nodeID) ?? []), task.id]);
   }
   return byNode;
-}
-
-/** A request for the lines behind these. A node of 0.8.0 knows only `since`, and so repeats some of them. */
-function goingOn(asked: LogSubscription, tasks: NodeStream["tasks"]): LogSubscription {
-  const { after: _, ...fromStart } = asked;
-  const known = [...tasks].filter((entry): entry is [string, string] => entry[1] !== undefined);
-  const [first] = known.map(([, time]) => time).sort();
-  if (first === undefined) return fromStart;
-  const { tail: __, ...rest } = fromStart;
-  const since = `${Math.floor(Date.parse(first) / 1_000)}${first.slice(-11, -1)}`;
-  return { ...rest, since, after: Object.fromEntries(known) };
 }
 
 /** One client's lines, and how far each task has come. */

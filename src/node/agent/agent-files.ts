@@ -166,9 +166,8 @@ export class AgentFiles {
     return withMesh({ ...this.#head(), ...rest }, mesh).join();
   }
 
-  /** Without `sequence`, a daemon of 0.8.0 would look for its tasks in memory.json. */
   #head(): object {
-    return { ...formatFields(FORMAT), nodeID: this.#init.nodeID, sequence: 0 };
+    return { ...formatFields(FORMAT), nodeID: this.#init.nodeID };
   }
 }
 

@@ -208,7 +208,7 @@ export class CopyRecorder {
     return { names: volumeNamesOf(listed, directories, awaited), needed };
   }
 
-  /** A task that 0.8.0 has started may lack its record, or the record its path in the task. */
+  /** Migrates the files of versions up to 0.8.0. There a running task may lack its record, or the record its path in the task. */
   async #recordInherited(): Promise<void> {
     for (const task of this.#unrecorded) {
       const isRecorded = ({ name }: RecordedMount) =>

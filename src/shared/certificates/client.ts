@@ -72,7 +72,6 @@ export async function requestMembership(
     advertiseAddr: init.advertiseAddr,
     dataPathAddr: init.dataPathAddr,
     hostRoutes: [...init.hostRoutes],
-    managerPort: 2377,
   });
   const response = await call(init, credentials, (client) =>
     client.unary(NodeCA.method.issueNodeCertificate, request, init),

@@ -53,7 +53,7 @@ export class ReleaseImages {
     });
   }
 
-  /** Undefined if the leader sends no lists, or the node has left its cluster. */
+  /** Undefined if the node has left its cluster. */
   follow(uses: ImageUses | undefined): void {
     this.#uses = uses && { ofReleases: new Set(uses.ofReleases), needed: new Set(uses.needed) };
     this.#loop.markDirty();

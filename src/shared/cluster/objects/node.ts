@@ -150,7 +150,7 @@ export interface NodeDescription {
   /** The sources of bind mounts that are directories, and those that are other files. Only those that tasks need count. */
   readonly boundPaths?: readonly string[];
   readonly filePaths?: readonly string[];
-  /** The awaited volumes and paths that the lists cover. Absent from a node of 0.8.0. */
+  /** The awaited volumes and paths that the lists cover. */
   readonly lookedFor?: readonly string[];
   /** The volumes and bound paths that lie in memory, as with the option `type=tmpfs`. */
   readonly memoryVolumes?: readonly string[];

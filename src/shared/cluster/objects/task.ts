@@ -199,7 +199,7 @@ export interface Task extends ObjectMeta {
   readonly requiredFiles?: readonly string[];
   /** The directories that have been on a shared file system. The node rejects the task if it has only an empty directory there. */
   readonly requiredShares?: readonly string[];
-  /** Set by a leader of 0.8.0: the bound paths in which its replica has files on another node. The task waits while one is empty. */
+  /** In the files of 0.8.0: the bound paths in which its replica has files on another node. The task waits while one is empty. */
   readonly requiredBinds?: readonly string[];
   /** Orders the writers of local volumes without a clock. It exceeds each turn that a node had reported at the assignment. */
   readonly volumeTurn?: number;

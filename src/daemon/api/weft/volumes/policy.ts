@@ -27,7 +27,6 @@ function answerOf(snapshot: Snapshot): Answer {
   const body: VolumePolicyAnswer = {
     Policy: clusterPolicy(snapshot),
     IsChosen: findCluster(snapshot)?.volumePolicy !== undefined,
-    AtRisk: [],
   };
   return { status: 200, body };
 }

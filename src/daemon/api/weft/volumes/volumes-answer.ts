@@ -44,6 +44,4 @@ export interface VolumeChoiceAnswer {
 export interface VolumePolicyAnswer {
   readonly Policy: "stay" | "leave";
   readonly IsChosen: boolean;
-  /** The command of a 0.8.0 manager reads this list. */
-  readonly AtRisk: readonly never[];
 }

@@ -94,6 +94,5 @@ it("refuses an unknown policy", async () => {
   assert.deepEqual(await api.get("/weft/volumes/policy"), {
     Policy: "stay",
     IsChosen: false,
-    AtRisk: [],
   });
 });
