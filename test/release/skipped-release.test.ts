@@ -23,7 +23,7 @@ import { buildDraft } from "./draft-packages.ts";
 const skip = (await labUnavailable()) ?? (await EarlierVersion.unavailable(FIRST_RELEASE)) ?? false;
 const PRESENT = new URL("../../bin/weft", import.meta.url).pathname;
 const PORT = 8080;
-const STEP = /release before 0\.8\.0.*reboot it.*install Weft 0\.8\.0 first/s;
+const STEP = /release before 0\.9\.0.*reboot it.*install Weft 0\.9\.0 first/s;
 
 /** Newer kernels refuse one rule as 0.1.0 spells it. That version would then start no task in a network. */
 function adaptToKernel({ program }: EarlierVersion): void {

@@ -379,7 +379,7 @@ const PROBLEMS: readonly (readonly [string, HostFacts, "warn" | "fail", RegExp])
 describe("weft doctor", () => {
   it("names the reboot on a host that an old release still runs on", () => {
     const findings = findingsOf({ ...well, member: undefined, hasOldKeeper: true });
-    assert.match(renderFindings(findings), /before 0\.8\.0.*reboot/s);
+    assert.match(renderFindings(findings), /before 0\.9\.0.*reboot/s);
     assert.equal(exitCodeOf(findings), 1);
   });
 

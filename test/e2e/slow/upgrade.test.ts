@@ -139,7 +139,7 @@ async function keepOnlyAsArchive(swarm: Swarm): Promise<() => Promise<void>> {
   const imageID = await commit(swarm, "kept");
   const sleeps = ["--stop-signal=SIGKILL", "kept", "sleep", "100000"];
   await swarm.docker("service", "create", "-d", "--name=kept", "--replicas=0", ...sleeps);
-  const archive = `/var/lib/weft/agent/images/${imageID.slice("sha256:".length)}.tar`;
+  const archive = `/var/lib/weft/agent/images/${imageID.slice("sha256:".length)}.json`;
   await until(() => swarm.hosts.every((host) => existsSync(host.path(archive))), {
     what: "the archives",
   });
