@@ -1,23 +1,30 @@
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { cpSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { buffer } from "node:stream/consumers";
 import { type TestContext, test } from "node:test";
 import { createLogger, silentLogger } from "../base/logger.ts";
 import { pacedClock } from "../base/testing/paced-clock.ts";
 import { openClusterCA } from "../manager/ca/cluster-ca.ts";
+import { planRollback } from "../manager/releases/stack-rollbacks.ts";
 import { openStore } from "../manager/store/open-store.ts";
 import type { Snapshot } from "../manager/store/store.ts";
 import { AgentFiles } from "../node/agent/agent-files.ts";
 import { readCopyFile, writeCopyFile } from "../node/agent/copy-file.ts";
 import { FactTable } from "../node/agent/facts.ts";
 import { GossipKeysFile } from "../node/agent/gossip/keys-file.ts";
+import { ImageArchives } from "../node/agent/images/image-archives.ts";
+import { ReleaseImages } from "../node/agent/images/release-images.ts";
 import { SettingsMemo } from "../node/datapath/host/settings-memo.ts";
 import { NameStore } from "../node/keeper/dns/name-store.ts";
 import { StateFile } from "../node/keeper/state-file.ts";
 import { certificatesDirectory } from "../shared/certificates/join.ts";
 import { NodeCertificates } from "../shared/certificates/node-certificates.ts";
+import { decodePack } from "../shared/cluster/tasks/packs.ts";
 import { encodeRecord } from "../shared/cluster/volumes/record-format.ts";
+import { releaseAnswers } from "./api/weft/stacks/release-list.ts";
 import { SavedStateFile } from "./life/saved-state.ts";
 import { restoreBackup } from "./recovery/restore.ts";
 
@@ -30,6 +37,17 @@ const WITH_ROUTE_AND_VOLUME = {
   tasks: 4,
   ports: [8080, 8081, 8081],
 };
+const WITH_PROJECT = {
+  ...WITH_ROUTE_AND_VOLUME,
+  names: [
+    ...WITH_ROUTE_AND_VOLUME.names,
+    "notes_default",
+    "notes_site",
+    "notes_pages-c52b72.0",
+    "notes_pages-c52b72.0~2c9fkkpj1dxadzuoig0c7sq90",
+    ...[1, 2, 3].map((number) => `~acme~release~notes~${number}`),
+  ],
+};
 const CONTENTS = {
   "39ba123": { names: ONE_OF_EACH, tasks: 2, ports: [8080] },
   "6144e7a": { names: ONE_OF_EACH, tasks: 2, ports: [8080] },
@@ -39,6 +57,7 @@ const CONTENTS = {
   "36c1e93e": WITH_ROUTE_AND_VOLUME,
   c69c986a: WITH_ROUTE_AND_VOLUME,
   db3dace3: WITH_ROUTE_AND_VOLUME,
+  "57d5442f": WITH_PROJECT,
 };
 
 for (const [commit, expected] of Object.entries(CONTENTS)) {
@@ -145,6 +164,57 @@ test("the store of 0.5.0 gives its volume policy, and the first use of a copy", 
   assert.match(claim?.firstUse ?? "", /^2027-/);
 });
 
+test("the releases of 0.9.0 are listed, and a rollback finds its build and its pack", async (t) => {
+  const dataDir = copied(t, "57d5442f");
+  const store = await openStore({ dataDir, clock: pacedClock, log: silentLogger });
+  const releases = releaseAnswers(store.view(), "notes");
+  await store.update((tx) => {
+    planRollback(tx, { stack: "notes", number: 1, user: "ada", now: "2027-02-01T00:00:00Z" });
+  });
+  const view = store.view();
+  await store.close();
+  assert.deepEqual(
+    releases.map(({ Number, Result }) => `${Number} ${Result}`),
+    ["3 failed", "2 good", "1 good"],
+  );
+  const site = view.list("service").find(({ spec }) => spec.name === "notes_site") ?? assert.fail();
+  const { containerSpec, pinnedImage = assert.fail("no pin") } = site.spec.taskTemplate;
+  const { configs = [] } = containerSpec;
+  const parts = configs.map(({ configID }) => view.get("config", configID) ?? assert.fail());
+  const pack = decodePack(Buffer.concat(parts.map(({ spec }) => Buffer.from(spec.data, "base64"))));
+  assert.deepEqual(
+    pack.flatMap((entry) =>
+      entry.kind === "file" ? `${entry.path}: ${Buffer.from(entry.data).toString()}` : [],
+    ),
+    ["index.html: first page\n"],
+  );
+  const archive =
+    new ImageArchives(join(dataDir, "agent/images")).read(pinnedImage.id) ??
+    assert.fail("no archive");
+  const input = await buffer(archive.chunks);
+  const member = (name: string) => execFileSync("tar", ["-xO", name], { input });
+  const [{ Layers }] = JSON.parse(member("manifest.json").toString());
+  const layer = member(Layers[0]);
+  assert.equal(execFileSync("tar", ["-xzO", "note"], { input: layer }).toString(), "first note\n");
+});
+
+test("a node removes the builds that 0.9.0 has noted, once no release needs them", async (t) => {
+  const removed: string[] = [];
+  const images = new ReleaseImages({
+    store: { builds: async () => [], remove: async (name) => void removed.push(name) },
+    path: join(copied(t, "57d5442f"), "agent/release-images.json"),
+    clock: pacedClock,
+    log: silentLogger,
+  });
+  images.follow({ ofReleases: [], needed: [] });
+  await images.idle();
+  images.stop();
+  assert.deepEqual(removed, [
+    "weft.invalid/notes/site:20270109-36488a6d",
+    "weft.invalid/notes/site:20270109-e8f002f9",
+  ]);
+});
+
 test("a worker's records of 0.7.0 are read whole", (t) => {
   const path = join(copied(t, "c69c986a"), "volumes.json");
   const recorded = JSON.parse(readFileSync(path, "utf8"));
@@ -154,18 +224,20 @@ test("a worker's records of 0.7.0 are read whole", (t) => {
   assert.equal(file.records[0]?.writers[0]?.service, "db");
 });
 
-test("a worker's records of 0.8.0 are read whole, and written so that 0.8.0 reads them", async (t) => {
-  const path = join(copied(t, "db3dace3"), "volumes.json");
-  const stored = () => JSON.parse(readFileSync(path, "utf8"));
-  const recorded = stored();
-  const file = readCopyFile(path) ?? assert.fail();
-  assert.deepEqual(
-    file.records.map(({ volume, writers }) => `${volume} ${writers[0]?.service}`),
-    ["/var/lib/files db", "data db"],
-  );
-  await writeCopyFile(path, file);
-  assert.deepEqual(stored(), recorded);
-});
+for (const commit of ["db3dace3", "57d5442f"]) {
+  test(`a worker's records of ${commit} are read whole, and written unchanged`, async (t) => {
+    const path = join(copied(t, commit), "volumes.json");
+    const stored = () => JSON.parse(readFileSync(path, "utf8"));
+    const recorded = stored();
+    const file = readCopyFile(path) ?? assert.fail();
+    assert.deepEqual(
+      file.records.map(({ volume, writers }) => `${volume} ${writers[0]?.service}`),
+      ["/var/lib/files db", "data db"],
+    );
+    await writeCopyFile(path, file);
+    assert.deepEqual(stored(), recorded);
+  });
+}
 
 function namesIn(view: Snapshot): string[] {
   return (["service", "secret", "config", "network"] as const).flatMap((kind) =>

@@ -110,6 +110,17 @@ test("an archive with a lost, cut or changed file does not count, until the next
   assert.deepEqual(await retained(ONE), [ONE]);
 });
 
+test("an archive of the earlier format is kept and sent whole, until a write replaces it", async (t) => {
+  const { archives, directory, files, write, retained } = archivesOf(t);
+  const name = `${"a".repeat(64)}.tar`;
+  writeFileSync(join(directory, name), "the output of docker save");
+  assert.deepEqual(await retained(ONE), [ONE]);
+  const { chunks } = archives.read(ONE) ?? assert.fail("no archive");
+  assert.equal((await buffer(chunks)).toString(), "the output of docker save");
+  await write(ONE);
+  assert.ok(!files().includes(name));
+});
+
 test("a broken export and a crash leave no file", async (t) => {
   const { engine, directory, files, write, retained } = archivesOf(t);
   engine.configOf = async function* () {
