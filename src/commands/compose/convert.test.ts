@@ -25,7 +25,8 @@ describe("a recorded project", () => {
   it("becomes a stack", () => {
     assert.deepEqual(valueAt(stack, "services/app-test"), {
       image: "busybox",
-      entrypoint: ["sleep", "100000"],
+      entrypoint: [""],
+      command: ["sleep", "100000"],
       stop_signal: "SIGKILL",
       environment: {
         FORMAT: '{{"{{"}}.Level}} {{"{{"}}{ }}',

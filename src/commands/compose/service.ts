@@ -121,13 +121,13 @@ function imageOf(project: Project, key: string, service: Section): string {
   return service.text("image") ?? `${project.name}-${key}`;
 }
 
-/** In a stack, an empty entrypoint means the image's. */
+/** In a stack, an empty entrypoint means the image's. The Engine takes one empty word for no entrypoint. */
 function commandOf(service: Section): Json {
   const [entrypoint, command = []] = [service.texts("entrypoint"), service.texts("command")];
   if (entrypoint?.length !== 0) return { entrypoint, command };
-  if (command.length === 0)
-    service.lose("entrypoint", "The image's entrypoint stays. Add a command");
-  return { entrypoint: command };
+  if (command.length > 0) return { entrypoint: [""], command };
+  service.lose("entrypoint", "The image's entrypoint stays. Add a command");
+  return {};
 }
 
 function environmentOf(service: Section): Json {
