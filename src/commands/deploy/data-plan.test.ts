@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import type { Json } from "../../base/data/decode.ts";
+import { UNNAMED_LABEL } from "../../shared/cluster/volumes/project-mounts.ts";
 import type { OwnPath } from "../compose/project-files.ts";
 import { type ClusterData, planData } from "./data-plan.ts";
 import { mountsIn } from "./written-services.ts";
@@ -37,6 +38,16 @@ it("an image's VOLUME and a volume without a name get the same name for each rep
   assert.deepEqual(sourcesOf(service([volume("own", "/db")]), POSTGRES), ["own", name]);
   assert.deepEqual(sourcesOf(service([volume("own", "/db/data")]), POSTGRES), ["own"]);
   assert.match(sourcesOf(service([], { Global: {} }), POSTGRES).join(), /^shop_db-data-\w{6}$/);
+});
+
+it("a temporary path gets no name, and loses the one that an earlier deploy has given it", () => {
+  const paths = ["/tmp", "/var/tmp/", "/run/db", "/var/run/db", "/var/cache/nginx", "/tmpfiles"];
+  const imageVolumes = new Map([["postgres", paths]]);
+  assert.match(sourcesOf(service(), { ...EMPTY, imageVolumes }).join(), /^shop_db-tmpfiles-[^,]+$/);
+  assert.deepEqual(sourcesOf(service([{ Type: "volume", Target: "/tmp" }]), EMPTY), [undefined]);
+  const VolumeOptions = { Labels: { [UNNAMED_LABEL]: "/tmp" } };
+  const stored = [service([{ ...volume("shop_db-tmp", "/tmp"), VolumeOptions }])];
+  assert.deepEqual(sourcesOf(service(), { ...EMPTY, stored }), []);
 });
 
 it("a VOLUME that only a task has found gets that name too", () => {

@@ -1,8 +1,10 @@
 /** Gives names to the volumes that have none, so that they keep their files across deploys as in Compose. Pure. */
+
 import { hash } from "node:crypto";
 import { posix } from "node:path";
 import { type Json, recordOf, stringOf } from "../../base/data/decode.ts";
 import { UNNAMED_LABEL } from "../../shared/cluster/volumes/project-mounts.ts";
+import { isTemporaryPath } from "../../shared/cluster/volumes/temporary-paths.ts";
 import { mountsIn, withMounts } from "./written-services.ts";
 
 const NAMESPACE_LABEL = "com.docker.stack.namespace";
@@ -12,17 +14,20 @@ export const SLOT = "{{.Task.Slot}}";
 
 /**
  * Each replica gets its own volume for a mount without a source, and for each `VOLUME` of its image that has no mount.
- * A mount of a directory above that path does not replace it.
+ * A mount of a directory above that path does not replace it. A temporary path keeps its anonymous volume.
  */
 export function withNamedVolumes(spec: Json, imageVolumes: readonly string[]): Json {
   const mounts = mountsIn(spec);
   const mounted = new Set(mounts.map(({ Target }) => absolute(stringOf(Target) ?? "")));
-  const ofImage = [...new Set(imageVolumes.map(absolute))].filter((path) => !mounted.has(path));
+  const ofImage = [...new Set(imageVolumes.map(absolute))].filter(
+    (path) => !mounted.has(path) && !isTemporaryPath(path),
+  );
   const all = [
     ...mounts,
     ...ofImage.toSorted().map((Target): Json => ({ Type: "volume", Target })),
   ];
-  const isUnnamed = ({ Type, Source }: Json) => Type === "volume" && !Source;
+  const isUnnamed = ({ Type, Source, Target }: Json) =>
+    Type === "volume" && !Source && !isTemporaryPath(stringOf(Target) ?? "");
   if (!all.some(isUnnamed)) return spec;
   return withMounts(
     spec,

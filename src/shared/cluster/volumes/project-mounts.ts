@@ -1,6 +1,8 @@
 /** The marks that `weft deploy` puts on services and mounts, so that they keep the meaning that Compose gives them. Pure. */
+
 import { posix } from "node:path";
 import type { Labels, Mount, ServiceSpec } from "../objects.ts";
+import { isTemporaryPath } from "./temporary-paths.ts";
 
 /** Label of a service that was converted from a Compose file and has mounts, with its key in that file. */
 export const COMPOSE_SERVICE_LABEL = "com.docker.compose.service";
@@ -31,7 +33,8 @@ export function withUnnamedVolumes(spec: ServiceSpec, others: readonly Mount[]):
   const byPath = new Map((containerSpec.mounts ?? []).map((mount) => [pathOf(mount), mount]));
   for (const mount of others.filter(replacesUnnamed)) {
     const { type = "volume", source } = byPath.get(pathOf(mount)) ?? {};
-    if (type === "volume" && source === undefined) byPath.set(pathOf(mount), mount);
+    if (type === "volume" && source === undefined && !isTemporaryPath(mount.target))
+      byPath.set(pathOf(mount), mount);
   }
   const mounts = [...byPath.values()];
   return {

@@ -4,6 +4,7 @@ import { posix } from "node:path";
 import { defined } from "../../../../base/data/defined.ts";
 import type { TaskFindings, TaskSpec } from "../../../../shared/cluster/objects.ts";
 import { keepsData } from "../../../../shared/cluster/tasks/failover.ts";
+import { isTemporaryPath } from "../../../../shared/cluster/volumes/temporary-paths.ts";
 
 /** A mount of a parent directory does not replace the image's volume. */
 export function imageVolumeFindings(
@@ -14,7 +15,7 @@ export function imageVolumeFindings(
   const mounted = (spec.containerSpec.mounts ?? []).map(({ target }) => absolute(target));
   const targets = paths.map(absolute).filter((path) => mounted.includes(path));
   return defined({
-    imageVolume: paths.find((path) => !mounted.includes(absolute(path))),
+    imageVolume: paths.find((path) => !mounted.includes(absolute(path)) && !isTemporaryPath(path)),
     declaredMounts: keepsData(spec) ? { targets } : undefined,
   });
 }
