@@ -233,8 +233,9 @@ export class AddressLoop {
       await holdings.take({ address, link: link.name, term }, () => this.#announce(link));
       held.resolve(true);
     };
+    const isVacant = known.size === 0;
     flows
-      .takeOver({ address, from, isPlanned, hasRival, assertUnclaimed }, hold)
+      .takeOver({ address, from, isPlanned, isVacant, hasRival, assertUnclaimed }, hold)
       .catch(held.reject);
     if (!(await held.promise)) return;
     if (program !== undefined) this.#state = { ...this.#state, burst: 0 };

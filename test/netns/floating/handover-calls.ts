@@ -8,18 +8,21 @@ import { runTool } from "../../../src/kernel/system/run.ts";
 import { PATIENCE } from "../../../src/lab/patience.ts";
 import type { FlowPeers, Takeover } from "../../../src/node/floating/flows/handover.ts";
 import { HostHandover } from "../../../src/node/floating/flows/host-handover.ts";
+import { decodeRequest } from "../../../src/node/floating/flows/messages.ts";
 import type { TablesComponents } from "../../../src/node/floating/flows/tables.ts";
 import type { Mesh } from "../../../src/shared/mesh/mesh.ts";
 
-/** TCP repeats a request when a cut is over. A `late` one arrives after the release, and a `rivalled` one while both nodes hold the address. */
-export type CutRequests = "lost" | "late" | "rivalled";
+/** TCP repeats a request when a cut is over. A `late` one arrives after the release, and a `rivalled` one while both nodes hold the address. With `unlisted`, only `list` is lost. */
+export type CutRequests = "lost" | "late" | "rivalled" | "unlisted";
 
 export type HandoverCall =
   | { readonly step: "mesh"; readonly nodeID: string; readonly mesh: Mesh }
   /** Answers when the handover calls `hold`. The requests do not use the LAN, so only `requests` disturbs them. */
   | {
       readonly step: "take";
-      readonly move: Pick<Takeover, "address" | "from" | "isPlanned">;
+      readonly move: Pick<Takeover, "address" | "from" | "isPlanned"> & {
+        readonly isVacant?: true;
+      };
       readonly requests?: CutRequests;
       /** The namespace of a host that also takes the address. It has claimed it when its interface has it. */
       readonly rival?: string;
@@ -83,7 +86,7 @@ export async function perform(
         const hasRival = async () => requests === "rivalled";
         const assertUnclaimed = () => assertLacks(call.rival, call.move.address);
         taking = Promise.resolve(
-          handover?.takeOver({ ...call.move, hasRival, assertUnclaimed }, hold),
+          handover?.takeOver({ isVacant: false, ...call.move, hasRival, assertUnclaimed }, hold),
         );
         taking.catch(reject);
       });
@@ -131,6 +134,8 @@ function peersOf(nodeID: string, sockets: string): FlowPeers {
     mesh: () => mesh,
     async request(to, payload) {
       if (requests === "lost") throw new Error("cut off");
+      if (requests === "unlisted" && (await decodeRequest(payload)).kind === "list")
+        throw new Error("no answer");
       if (requests === "late") await released.promise;
       return await buffer(connect({ path: sockets + to, allowHalfOpen: true }).end(payload));
     },

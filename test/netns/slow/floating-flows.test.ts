@@ -196,6 +196,23 @@ for (const hook of ["newest", "none"] as const) {
       await survive();
     });
 
+    if (hook === "none")
+      it("takes no flow from a living holder that does not list them, and only a vacant address", async () => {
+        await openToAllTasks();
+        const [from, to] = hosts;
+        for (const address of addresses) {
+          const move = { address, from: from.node.index, isPlanned: true };
+          const take = { step: "take", move, requests: "unlisted" } as const;
+          const refusal = await to.handover(take).then(() => to.handover({ step: "held" }), String);
+          assert.match(String(refusal), /does not list its connections/);
+          await to.handover({ ...take, move: { ...move, isVacant: true } });
+          await to.handover({ step: "held" });
+        }
+        await survive();
+        await move(1);
+        await survive();
+      });
+
     // The fast path has no part in this.
     if (hook === "none")
       it("keeps all flows if a second node begins to take the address during a planned move", async () => {

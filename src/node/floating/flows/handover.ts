@@ -8,19 +8,22 @@ export interface Takeover {
   readonly from: number | undefined;
   /** Whether the last holder's daemon is running. It then lists its connections itself, and none of them stalls. */
   readonly isPlanned: boolean;
+  /** Whether no node has the address, so that its clients wait. */
+  readonly isVacant: boolean;
   /** Resolves with whether another holder answers on the LAN. Absent unless this node was cut off when it took the address. */
   readonly hasRival?: (() => Promise<boolean>) | undefined;
   /** Throws if another node has claimed the address since this takeover began. The flows have then left the last holder. */
   readonly assertUnclaimed: () => void;
 }
 
-/** All waits are bounded. A failure costs connections and is logged, but it never keeps an address from moving. */
+/** All waits are bounded. A failure costs connections and is logged, but it never keeps an address vacant. */
 export interface FlowHandover {
   /** Removes what the handovers of earlier daemons have left. */
   start(): Promise<void>;
   /**
    * Runs on the new holder, and calls `hold` once. `hold` adds the address, announces it, and sends the claim. Rejects
-   * only if `hold` or `assertUnclaimed` throws. Resolves when the connections have moved, which may be seconds after `hold`.
+   * if `hold` or `assertUnclaimed` throws, or if a living holder does not list its connections. Resolves when the connections
+   * have moved, which may be seconds after `hold`.
    */
   takeOver(move: Takeover, hold: () => Promise<void>): Promise<void>;
   /**

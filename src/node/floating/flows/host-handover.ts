@@ -89,7 +89,7 @@ export class HostHandover implements FlowHandover {
   }
 
   async #takeOver(
-    { address, from, isPlanned, hasRival, assertUnclaimed }: Takeover,
+    { address, from, isPlanned, isVacant, hasRival, assertUnclaimed }: Takeover,
     hold: () => Promise<void>,
   ): Promise<void> {
     const to = this.#self()?.index;
@@ -109,7 +109,7 @@ export class HostHandover implements FlowHandover {
     );
     this.#taking.set(address, taking);
     if (!isPlanned) this.#unplanned.set(address, taking);
-    await taking.takeOver(isPlanned, hold);
+    await taking.takeOver({ isPlanned, isVacant }, hold);
   }
 
   async #ask({ nodeID }: MeshNode, request: Request): Promise<Answer> {

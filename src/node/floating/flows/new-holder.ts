@@ -1,4 +1,5 @@
 /** The new holder leads a handover. README.md has its steps. */
+import { UnavailableError } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
 import {
   listEntries,
@@ -43,15 +44,22 @@ export class NewHolder {
     this.#targets = targetsOf(here.mesh, here.handover.address);
   }
 
-  /** Rejects only if `hold` or `assertUnclaimed` throws. */
-  async takeOver(isPlanned: boolean, hold: () => Promise<void>): Promise<void> {
+  /** As `FlowHandover.takeOver`. */
+  async takeOver(
+    { isPlanned, isVacant }: Pick<Takeover, "isPlanned" | "isVacant">,
+    hold: () => Promise<void>,
+  ): Promise<void> {
     const { address, from } = this.#here.handover;
     const first = isPlanned ? await this.#ask(from, "list") : undefined;
     this.#isPlanned = first !== undefined;
     try {
       // Another node may have taken the address while `list` waited. Its flows would break now.
       this.#components.assertUnclaimed();
-      await (first === undefined ? this.#afterDeath(hold) : this.#asPlanned(first, hold));
+      if (!isPlanned) await this.#afterDeath(hold);
+      else if (first !== undefined) await this.#asPlanned(first, hold);
+      // Only a living holder can tell the address' flows from those of its own addresses. So none moves without its list.
+      else if (isVacant) await hold();
+      else throw new UnavailableError("its holder does not list its connections at port 7946/tcp");
     } finally {
       await this.#attempt(() => this.#here.tables.clear(this.#here.handover, "guarded"));
       if (first !== undefined) await this.#ask(from, "end", [], first.ticket);
