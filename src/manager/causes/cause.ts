@@ -28,6 +28,7 @@ export type CauseKind =
   | "proxy"
   | "server-errors"
   | "subnet"
+  | "ambiguous-name"
   | "floating-address"
   | "label"
   | "certificate"

@@ -90,6 +90,8 @@ export interface OverlayConfig extends NetworkConfigBase {
   readonly kind: "overlay";
   /** Whether the tasks have no access to other networks. */
   readonly internal: boolean;
+  /** The stack that has created it. That stack's tasks search it for a name before their other networks. */
+  readonly stack?: string;
 }
 
 /** A network without its members. */
@@ -122,6 +124,8 @@ export interface MeshService {
   readonly floating?: readonly string[];
   /** Further DNS names in an overlay network. */
   readonly aliases?: readonly string[];
+  /** The service's stack, in an overlay network. For that stack's tasks, its names hide those of other services. */
+  readonly stack?: string;
   /** In an overlay network, without prefix length, IPv4 first. Absent with the endpoint mode dnsrr. */
   readonly virtualIPs?: readonly string[];
   /** A task was ended from outside and its successor starts at once. While no task serves, new connections wait. */

@@ -174,7 +174,7 @@ const SERVICE = {
   interrupted: true,
   balance: BALANCE,
 } as const;
-const PUBLISHED: Required<Omit<MeshService, "aliases" | "virtualIPs" | "awaited">> = {
+const PUBLISHED: Required<Omit<MeshService, "aliases" | "stack" | "virtualIPs" | "awaited">> = {
   ...SERVICE,
   ports: [PORT],
   endpoints: [IN_INGRESS],
@@ -206,12 +206,13 @@ const BRIDGED: Required<
   ports: [],
   endpoints: [IN_OVERLAY],
   aliases: ["c"],
+  stack: "shop",
   virtualIPs: ["10.0.1.2"],
 };
 
 test("each property of the mesh arrives as it was sent", () => {
   const ingress = makeIngress({ subnets: ["10.0.0.0/24", "fd00::/64"], mtu: 1_400 });
-  const lan = makeOverlay({ mtu: 1_400, internal: true });
+  const lan = makeOverlay({ mtu: 1_400, internal: true, stack: "edge" });
   const delta = (config: NetworkConfig, put: MeshService) => {
     return { ...NO_CHANGE, config, services: { put: [put], remove: [] } };
   };

@@ -252,6 +252,34 @@ table ip engine {
     await until(isAnswered, { what: "the first resolver to answer again" });
   });
 
+  it("a task gets its own stack's service, also from the next keeper and after managers have given it up", async () => {
+    const inNetwork = (vni: number, suffix: string, stack: string, tasks: readonly string[]) => {
+      const entries = [{ names: ["db"], addresses: [`10.0.2.${vni - 5000}`] }];
+      const put = [{ id: "db", stack, tasks, entries }];
+      names.change({ set: networkSetID(vni), suffix, subnets: [], revision: "1", put, remove: [] });
+    };
+    // The networks overlap, so both tasks have the same address.
+    inNetwork(5001, "proxy", "blog", []);
+    inNetwork(5002, "shop_default", "shop", ["10.0.1.5"]);
+    inNetwork(5003, "wiki_default", "wiki", ["10.0.1.5"]);
+    await names.flush();
+    await sandboxes.stop({ handedOver: true });
+    names = new NameStore({ clock: systemClock, log: silentLogger }, directory);
+    await names.load();
+    sandboxes = open();
+    await sandboxes.follow(
+      stateOf([
+        [A, 5001],
+        [A, 5002],
+        [B, 5001],
+        [B, 5003],
+      ]),
+    );
+    assert.deepEqual([await short(A, "db"), await short(B, "db")], [["10.0.2.2"], ["10.0.2.3"]]);
+    inNetwork(5002, "shop_default", "shop", []);
+    assert.deepEqual(await short(A, "db"), ["10.0.2.2"]);
+  });
+
   it("a container that leaves its last network uses the Engine's resolver again", async () => {
     await sandboxes.follow(
       stateOf([

@@ -12,6 +12,7 @@ import { MTU_OPTION } from "../../../shared/cluster/networks/network-constants.t
 import { isLocal } from "../../../shared/cluster/networks/network-properties.ts";
 import { nodeStateOf, servesNothing } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Network, Node } from "../../../shared/cluster/objects.ts";
+import { stackOf } from "../../../shared/cluster/services/start-order.ts";
 import {
   INGRESS,
   type MeshNode,
@@ -173,7 +174,7 @@ function configOf(snapshot: Snapshot, id: string): NetworkConfig | undefined {
     vni,
     internal: spec.internal,
     subnets: ipam.config.map(({ subnet }) => subnet),
-    ...defined({ mtu: mtuOf(network), encrypted: isEncrypted(network) }),
+    ...defined({ mtu: mtuOf(network), encrypted: isEncrypted(network), stack: stackOf(spec) }),
   };
 }
 

@@ -364,3 +364,23 @@ test("a starting task has begun when its node starts a container without a healt
   assert.equal(await begunIn("starting", {}), false, "its health check must pass first");
   assert.equal(await begunIn("running"), false);
 });
+
+test("the mesh has the stack of a network, of a service, and of a task of `weft run`", async () => {
+  const store = createMemoryStore();
+  const inStack = (name: string) => ({ "com.docker.stack.namespace": name });
+  await store.update((tx) => {
+    tx.put("network", makeOverlay({ id: LAN, name: "lan", spec: { labels: inStack("edge") } }));
+    tx.put("node", makeNode({ id: "n1", index: 1 }));
+    const web = makeService({ id: "web", task: { networks: [{ target: LAN }] } });
+    tx.put("service", { ...web, spec: { ...web.spec, labels: inStack("shop") } });
+    const serviceAnnotations = { name: "blog_web", labels: inStack("blog") };
+    tx.put("task", {
+      ...lanTask("t1", "n1", "run"),
+      oneOff: { serviceID: web.id, serviceAnnotations },
+    });
+  });
+  const { networks } = updateMesh(NO_CLUSTER_MESH, store.view(), NO_EVIDENCE, "all");
+  const { config, services } = networks.get(LAN) ?? assert.fail("no network");
+  assert.equal(config.kind === "overlay" && config.stack, "edge");
+  assert.deepEqual([services.get("web")?.stack, services.get("run")?.stack], ["shop", "blog"]);
+});

@@ -12,6 +12,7 @@ import {
   type RouteTargets,
   targetsOfRoutes,
 } from "../../../shared/cluster/routes/route-targets.ts";
+import { stackOf } from "../../../shared/cluster/services/start-order.ts";
 import { shortID, taskName } from "../../../shared/cluster/tasks/task-names.ts";
 import { expandHostname } from "../../../shared/cluster/tasks/template.ts";
 import {
@@ -46,6 +47,7 @@ export function serviceParts(
   const tasks = snapshot.tasksOfService(serviceID).toSorted((a, b) => (a.id < b.id ? -1 : 1));
   const serviceName = service?.spec.name ?? tasks[0]?.serviceAnnotations.name ?? serviceID;
   const labels = service?.spec.labels ?? {};
+  const stack = stackOfService(service, tasks);
   const balanced = serviceBalance(snapshot, labels, tasks);
   const common = { serviceID, serviceName, ...interruptionOf(tasks), ...balanced };
   const routed = routedPorts(snapshot, service, tasks);
@@ -65,7 +67,7 @@ export function serviceParts(
             ports: meshPorts(routed, labels),
             ...present({ floating, routes, keptFromProxy, published }),
           }
-        : { ports: [], ...present({ virtualIPs: virtualIPsOf(service, networkID) }) }),
+        : { ports: [], ...present({ stack, virtualIPs: virtualIPsOf(service, networkID) }) }),
     };
     parts.set(networkID, part);
     return part;
@@ -109,6 +111,12 @@ export function serviceParts(
     }
   }
   return parts;
+}
+
+/** The tasks of a removed service stay in its stack. A task of `weft run` is in that of the service that it imitates. */
+function stackOfService(service: Service | undefined, [task]: readonly Task[]): string | undefined {
+  const labelled = service?.spec ?? (task?.oneOff ?? task)?.serviceAnnotations;
+  return labelled && stackOf(labelled);
 }
 
 function hostPortsOfProxy({ spec }: Service): readonly number[] {

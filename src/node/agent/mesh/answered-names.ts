@@ -26,7 +26,8 @@ import {
 } from "../../keeper/dns/name-sets.ts";
 import { answeredAt } from "./bound-addresses.ts";
 
-export interface NameSet extends Pick<NameSetChange, "set" | "suffix" | "subnets" | "listen"> {
+export interface NameSet
+  extends Pick<NameSetChange, "set" | "suffix" | "subnets" | "stack" | "listen"> {
   readonly groups: readonly NameGroup[];
 }
 
@@ -49,6 +50,7 @@ function namesOfNetwork(network: OverlayNetwork): NameSet {
     set: networkSetID(network.vni),
     suffix: network.name,
     subnets: network.subnets,
+    ...present({ stack: network.stack }),
     groups: [
       ...network.services.flatMap(overlayServiceGroups),
       ...network.containers.map(containerGroup),
@@ -114,17 +116,19 @@ const overlayServiceGroups = onceForEach((service: MeshService): readonly NameGr
       aliases: lower(kept ?? []).filter((one) => !taken.has(one)),
     });
   };
-  if (endpoints.length <= ENDPOINTS_PER_GROUP_MAX) {
-    return [{ id: serviceID, entries: [own, tasks, ...endpoints.map(entryOf)] }];
-  }
+  const { stack } = service;
+  const groupOf = (id: string, some: readonly MeshEndpoint[], ...shared: NameEntry[]) => ({
+    id,
+    entries: [...shared, ...some.map(entryOf)],
+    ...present({ stack, tasks: stack === undefined ? [] : some.map(({ address }) => address) }),
+  });
+  if (endpoints.length <= ENDPOINTS_PER_GROUP_MAX)
+    return [groupOf(serviceID, endpoints, own, tasks)];
   // Grouped by the task's ID, so that changes of other endpoints do not move it to another group.
   const parts = Map.groupBy(endpoints, ({ taskID }) => taskID.slice(0, 1));
   return [
-    { id: serviceID, entries: [own, tasks] },
-    ...Array.from(parts, ([part, some]) => ({
-      id: `${serviceID} ${part}`,
-      entries: some.map(entryOf),
-    })),
+    groupOf(serviceID, [], own, tasks),
+    ...Array.from(parts, ([part, some]) => groupOf(`${serviceID} ${part}`, some)),
   ];
 });
 

@@ -152,9 +152,9 @@ function isSame(before: NameGroup | undefined, after: NameGroup): boolean {
   return before === after || isDeepStrictEqual(before, after);
 }
 
-function weightOf({ entries }: NameGroup): number {
+function weightOf({ entries, tasks = [] }: NameGroup): number {
   return entries.reduce((sum, entry) => {
     const { names, addresses = [], peers = [], hosts = [], ports = [] } = entry;
     return sum + names.length + addresses.length + peers.length + hosts.length + ports.length;
-  }, 1);
+  }, 1 + tasks.length);
 }

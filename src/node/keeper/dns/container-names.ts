@@ -11,7 +11,7 @@ import {
 import { isNamespace, whenNamespace } from "../../../kernel/system/namespace-file.ts";
 import type { KeeperState } from "../keeper-state.ts";
 import { ContainerNamespace } from "./container-namespace.ts";
-import type { SearchScope } from "./lookup.ts";
+import { inSearchOrder, type SearchScope } from "./lookup.ts";
 import { networkSetID } from "./name-sets.ts";
 import type { NameStore } from "./name-store.ts";
 import { TABLE } from "./redirect.ts";
@@ -120,7 +120,12 @@ export class ContainerNames {
 
   async #answer(sandbox: string): Promise<void> {
     const { clock, random, log } = this.#components;
-    const scope = () => this.#scopeOf(sandbox);
+    let stack: string | undefined;
+    const scope = () => {
+      const present = this.#scopeOf(sandbox, stack);
+      stack = present.stack;
+      return present;
+    };
     const resolver = await SandboxResolver.open(sandbox, {
       clock,
       random,
@@ -163,31 +168,34 @@ export class ContainerNames {
     }
   }
 
-  #scopeOf(sandbox: string): SearchScope {
+  /** A task keeps its `lastStack` after managers have given it up, because it may still run. */
+  #scopeOf(sandbox: string, lastStack: string | undefined): SearchScope {
     const { names } = this.#components;
-    const { vnis, addresses: client } = this.#networks.get(sandbox) ?? NO_NETWORKS;
-    const sets = vnis.flatMap((vni) => names.get(networkSetID(vni)) ?? []);
-    const inOrder =
-      sets.length < 2 ? sets : sets.toSorted((a, b) => (a.suffix < b.suffix ? -1 : 1));
-    return { sets: inOrder, zone: false, client };
+    const { links, addresses: client } = this.#networks.get(sandbox) ?? NO_NETWORKS;
+    const sets = links.flatMap(({ set }) => names.get(set) ?? []);
+    const [stack = lastStack] = links.flatMap(
+      ({ set, address }) => names.get(set)?.stackAt(address) ?? [],
+    );
+    return { sets: inSearchOrder(sets, stack), zone: false, client, stack };
   }
 }
 
 /** The overlay networks of a container, and its addresses there. */
 interface ContainerNetworks {
-  readonly vnis: readonly number[];
+  /** The ID of each network's names, and the container's IPv4 address there. Networks may overlap. */
+  readonly links: readonly { readonly set: string; readonly address: string }[];
   readonly addresses: ReadonlySet<string>;
 }
 
-const NO_NETWORKS: ContainerNetworks = { vnis: [], addresses: new Set() };
+const NO_NETWORKS: ContainerNetworks = { links: [], addresses: new Set() };
 
 function networksOf({ endpoints }: KeeperState): ReadonlyMap<string, ContainerNetworks> {
   const networks = new Map<string, ContainerNetworks>();
   for (const { vni, sandboxKey, state, address, addressIPv6 = address } of endpoints.values()) {
     if (vni === undefined || sandboxKey === undefined || state !== "joined") continue;
-    const { vnis, addresses } = networks.get(sandboxKey) ?? NO_NETWORKS;
+    const { links, addresses } = networks.get(sandboxKey) ?? NO_NETWORKS;
     networks.set(sandboxKey, {
-      vnis: [...vnis, vni],
+      links: [...links, { set: networkSetID(vni), address }],
       addresses: new Set([...addresses, address, addressIPv6]),
     });
   }

@@ -3,7 +3,7 @@
 import { PORT_MAX } from "../../../base/net/host-port.ts";
 import { ipv6OfDigits, isOfIPv6 } from "../../../base/net/ip-address.ts";
 import { type Random, randomBelow } from "../../../base/random.ts";
-import type { ClientAddresses, Found, NameIndex } from "./name-index.ts";
+import type { ClientAddresses, Found, NameIndex, Search } from "./name-index.ts";
 
 export interface Question {
   /** As in the question, without a trailing dot. */
@@ -43,6 +43,17 @@ export interface SearchScope {
   readonly zone: boolean;
   /** Absent for clients outside of containers. */
   readonly client?: ClientAddresses;
+  /** The client's stack. A name of its services hides all others of that name, also while it has no address. */
+  readonly stack?: string | undefined;
+}
+
+/** The networks of the container's own stack come first. Then the alphabet decides, as on Docker. */
+export function inSearchOrder(
+  sets: readonly NameIndex[],
+  stack: string | undefined,
+): readonly NameIndex[] {
+  const rankOf = ({ frame }: NameIndex) => Number(stack === undefined || frame.stack !== stack);
+  return sets.toSorted((a, b) => rankOf(a) - rankOf(b) || (a.suffix < b.suffix ? -1 : 1));
 }
 
 const NOTHING_YET: Found = { addresses: [], ports: [], isIdle: false };
@@ -58,6 +69,15 @@ export function lookUp(scope: SearchScope, question: Question, random: Random): 
     const address = addressOfReverse(name);
     if (address !== undefined) return lookUpAddress(scope, question, address);
   }
+  const own = scope.stack === undefined ? undefined : lookUpName(scope, question, random);
+  const data = own ?? lookUpName({ ...scope, stack: undefined }, question, random);
+  if (data !== undefined) return data;
+  return scope.zone && scope.sets.some(({ suffix }) => isBelow(name, suffix)) ? NOTHING : FOREIGN;
+}
+
+/** Undefined if no set has the name. With a stack, only the names of its services count. */
+function lookUpName(scope: SearchScope, question: Question, random: Random): Data | undefined {
+  const name = question.name.toLowerCase();
   let known: Data | undefined;
   let idle: Found | undefined;
   for (const set of scope.sets) {
@@ -72,18 +92,18 @@ export function lookUp(scope: SearchScope, question: Question, random: Random): 
     if (known === undefined || known === NO_DATA) known = data;
     if (!isEmpty) idle ??= found;
   }
-  if (known !== undefined) return known;
-  return scope.zone && scope.sets.some(({ suffix }) => isBelow(name, suffix)) ? NOTHING : FOREIGN;
+  return known;
 }
 
-function findIn(set: NameIndex, name: string, { zone, client }: SearchScope): Found | undefined {
+function findIn(set: NameIndex, name: string, scope: SearchScope): Found | undefined {
+  const { zone } = scope;
   const { suffix } = set;
   if (zone && name === suffix) return NOTHING_YET;
   const short = isBelow(name, suffix) ? name.slice(0, -suffix.length - 1) : undefined;
-  const inner = short === undefined ? undefined : set.find(short, client);
+  const inner = short === undefined ? undefined : set.find(short, scope);
   if (!zone) {
     return (
-      inner ?? set.find(name, client) ?? servedIn(set, short, client) ?? servedIn(set, name, client)
+      inner ?? set.find(name, scope) ?? servedIn(set, short, scope) ?? servedIn(set, name, scope)
     );
   }
   if (inner !== undefined) return inner;
@@ -95,15 +115,11 @@ function findIn(set: NameIndex, name: string, { zone, client }: SearchScope): Fo
 /**
  * `_80._tcp.tasks.web` in a network: any port is accepted, because overlay networks do not restrict ports.
  */
-function servedIn(
-  set: NameIndex,
-  name: string | undefined,
-  client: ClientAddresses | undefined,
-): Found | undefined {
+function servedIn(set: NameIndex, name: string | undefined, search: Search): Found | undefined {
   const [, port, host] = /^_(\d{1,5})\._(?:tcp|udp|sctp)\.(.+)$/.exec(name ?? "") ?? [];
   if (host === undefined) return undefined;
   return Number(port) >= 1 && Number(port) <= PORT_MAX
-    ? set.findAt(host, Number(port), client)
+    ? set.findAt(host, Number(port), search)
     : undefined;
 }
 

@@ -20,10 +20,16 @@ export interface Found {
 /** The addresses of the container that asks. Empty for clients outside of containers. */
 export type ClientAddresses = ReadonlySet<string>;
 
+export interface Search {
+  readonly client?: ClientAddresses | undefined;
+  /** Limits the search to the names of this stack's services. */
+  readonly stack?: string | undefined;
+}
+
 const NO_CLIENT: ClientAddresses = new Set();
 
 /** The properties of a set without its names. */
-export type NameSetFrame = Pick<NameSetChange, "suffix" | "subnets" | "listen">;
+export type NameSetFrame = Pick<NameSetChange, "suffix" | "subnets" | "stack" | "listen">;
 
 export class NameIndex {
   readonly frame: NameSetFrame;
@@ -31,9 +37,12 @@ export class NameIndex {
   readonly #groups = new Map<string, NameGroup>();
   readonly #entries = new Map<string, NameEntry[]>();
   readonly #reverse = new Map<string, string[]>();
+  readonly #stacksOfEntries = new WeakMap<NameEntry, string>();
+  /** By address. Two groups have the same one while a change passes it to another task. */
+  readonly #stacksOfTasks = new Map<string, string[]>();
 
-  constructor({ suffix, subnets, listen }: NameSetFrame) {
-    this.frame = { suffix, subnets, ...defined({ listen }) };
+  constructor({ suffix, subnets, stack, listen }: NameSetFrame) {
+    this.frame = { suffix, subnets, ...defined({ stack, listen }) };
     for (const subnet of subnets) {
       const [network = "", length] = subnet.split("/");
       this.#area.addSubnet(network, Number(length), familyOf(network));
@@ -54,12 +63,21 @@ export class NameIndex {
       this.#remove(group.id);
       this.#groups.set(group.id, group);
       for (const entry of group.entries) this.#add(entry);
+      const { stack, tasks = [] } = group;
+      if (stack === undefined) continue;
+      for (const entry of group.entries) this.#stacksOfEntries.set(entry, stack);
+      for (const address of tasks) addTo(this.#stacksOfTasks, address, stack);
     }
   }
 
+  /** The stack of the task with this IPv4 address. */
+  stackAt(address: string): string | undefined {
+    return this.#stacksOfTasks.get(address)?.at(-1);
+  }
+
   /** Undefined for an unknown name. Entries with the same name are merged. */
-  find(name: string, client = NO_CLIENT): Found | undefined {
-    const entries = this.#entries.get(name);
+  find(name: string, { client = NO_CLIENT, stack }: Search = {}): Found | undefined {
+    const entries = this.#entriesOf(name, stack);
     if (entries === undefined) return undefined;
     const ports = entries.flatMap((entry) => entry.ports ?? []);
     return {
@@ -72,8 +90,8 @@ export class NameIndex {
   /**
    * Each entry with this name, at the port from the question. In a network every port of a task is reachable.
    */
-  findAt(name: string, port: number, client = NO_CLIENT): Found | undefined {
-    const entries = this.#entries.get(name);
+  findAt(name: string, port: number, { client = NO_CLIENT, stack }: Search): Found | undefined {
+    const entries = this.#entriesOf(name, stack);
     if (entries === undefined) return undefined;
     const addresses = this.#addressesOf(entries, HOST_DEPTH_MAX, client);
     const hosts = new Set(addresses.map((address) => this.#reverse.get(address)?.[0] ?? name));
@@ -86,6 +104,13 @@ export class NameIndex {
     const names = this.#reverse.get(address);
     if (names !== undefined) return names;
     return this.#area.check(address, familyOf(address)) ? [] : undefined;
+  }
+
+  #entriesOf(name: string, stack: string | undefined): readonly NameEntry[] | undefined {
+    const all = this.#entries.get(name);
+    if (stack === undefined) return all;
+    const own = all?.filter((entry) => this.#stacksOfEntries.get(entry) === stack);
+    return own?.length === 0 ? undefined : own;
   }
 
   #addressesOf(
@@ -125,6 +150,7 @@ export class NameIndex {
     const group = this.#groups.get(id);
     if (group === undefined) return;
     this.#groups.delete(id);
+    for (const address of group.tasks ?? []) without(this.#stacksOfTasks, address, group.stack);
     for (const entry of group.entries) {
       for (const name of entry.names) without(this.#entries, name, entry);
       const { reverse, addresses = [] } = entry;

@@ -49,6 +49,10 @@ export interface NameEntry {
 export interface NameGroup {
   readonly id: string;
   readonly entries: readonly NameEntry[];
+  /** The stack of the group's service. */
+  readonly stack?: string;
+  /** With `stack`: the IPv4 addresses of the service's tasks, in any state. Their questions come from that stack. */
+  readonly tasks?: readonly string[];
 }
 
 /** A change of a set. Without `base` it is the whole set. */
@@ -58,6 +62,8 @@ export interface NameSetChange {
   readonly suffix: string;
   /** Only this set answers reverse lookups in these networks, also when an address has no name. */
   readonly subnets: readonly string[];
+  /** The stack that has created the network. */
+  readonly stack?: string;
   /**
    * Listen addresses for any client, such as `127.0.0.1:9353`. Absent for a network, which answers only its
    * containers.
@@ -99,11 +105,12 @@ const entry = object({
   reverse: unlessEmpty(name),
   idle: optionalFlag,
 });
-const group = object({ id: text, entries: list(entry) });
+const group = object({ id: text, entries: list(entry), stack: optionalText, tasks: addresses });
 const change = object({
   set: v.pipe(text, v.transform(nameSetID)),
   suffix: name,
   subnets: list(textThatIs("a subnet", isSubnet)),
+  stack: optionalText,
   revision: text,
   put: list(group),
   remove: list(anyText),

@@ -119,13 +119,14 @@ function decodeConfig(message: Either<MeshMessage, OverlayMessage>): NetworkConf
   const encrypted = encryptedVni > 0;
   const common = { name, vni, ...present({ mtu, encrypted }) };
   if ("subnets" in network) {
-    const { subnets, internal } = network;
+    const { subnets, internal, stack } = network;
     return whole<Extract<NetworkConfig, { kind: "overlay" }>>()({
       kind: "overlay",
       networkID: networkID ?? "",
       ...common,
       subnets,
       internal,
+      ...present({ stack }),
     });
   }
   const { subnet, subnet6, dataPathPort } = network;
@@ -147,11 +148,12 @@ type SentEndpoint = Omit<MeshEndpoint, "silent">;
 function encodeService(service: SentService) {
   const { serviceID: serviceId, serviceName, aliases = [], virtualIPs = [], ...others } = service;
   const { ports, published = [], endpoints, interrupted = false, floating = [], ...more } = others;
-  const { keptFromProxy = [], routes = [], balance, ...rest } = more;
+  const { keptFromProxy = [], routes = [], balance, stack = "", ...rest } = more;
   noOtherField(rest);
   return {
     serviceId,
     serviceName,
+    stack,
     interrupted,
     endpoints: endpoints.map(encodeEndpoint),
     aliases: [...aliases],
@@ -195,7 +197,7 @@ function decodeService(message: Either<IngressServiceMessage, OverlayServiceMess
       published: published.map(decodePublishedTask),
       interrupted,
     }),
-    ...present({ aliases, virtualIPs: virtualIps }),
+    ...present({ aliases, stack: message.stack, virtualIPs: virtualIps }),
     ...present({ keptFromProxy: message.keptFromProxy }),
     ...present({ routes: message.routes?.map(decodeRoute) }),
     ...present({ balance: message.balance && decodeBalance(message.balance) }),
