@@ -2,11 +2,7 @@
 import { plainText } from "../../base/text/plain-text.ts";
 import { command } from "../../base/text/shell-command.ts";
 import type { WhyService } from "../../daemon/api/weft/reports/why-answer.ts";
-import type {
-  FailureAnswer,
-  ReleaseAnswer,
-  StackAddress,
-} from "../../daemon/api/weft/stacks/stack-answers.ts";
+import type { FailureAnswer, ReleaseAnswer } from "../../daemon/api/weft/stacks/stack-answers.ts";
 import type {
   CommitAnswer,
   PlanAnswer,
@@ -103,16 +99,9 @@ export function progressLines(services: readonly WhyService[]): readonly string[
   );
 }
 
-export function addressLines(addresses: readonly StackAddress[]): readonly string[] {
-  return aligned(
-    addresses.map(({ Service, Address, Scope }) => [
-      Service,
-      Scope === undefined ? Address : `${Address} (${Scope})`,
-    ]),
-  );
-}
-
-function aligned(rows: readonly (readonly [name: string, text: string])[]): readonly string[] {
+export function aligned(
+  rows: readonly (readonly [name: string, text: string])[],
+): readonly string[] {
   const width = Math.max(0, ...rows.map(([name]) => name.length));
   return rows.map(([name, text]) => plainText(`  ${name.padEnd(width)}  ${text}`));
 }

@@ -9,6 +9,7 @@ import type {
   PortRange,
   Task,
 } from "../../../shared/cluster/objects.ts";
+import { rangeText } from "../../../shared/cluster/ports/port-ranges.ts";
 import { keyIn } from "../../../shared/cluster/routes/http-labels.ts";
 import { targetsIn } from "../../../shared/cluster/routes/route-targets.ts";
 import { type Cause, cause } from "../cause.ts";
@@ -193,10 +194,6 @@ function reachable({ instead }: Listening): readonly Listener[] {
 
 function includes(range: PortRange, protocol: string, port: number): boolean {
   return range.protocol === protocol && range.first <= port && port <= range.last;
-}
-
-function rangeText({ protocol, first, last }: PortRange): string {
-  return `${first === last ? first : `${first}-${last}`}/${protocol}`;
 }
 
 function listenerText({ protocol, port }: Listener): string {

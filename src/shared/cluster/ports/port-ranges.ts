@@ -41,3 +41,8 @@ export function commonRanges(
 export function portCount(ranges: readonly PortRange[]): number {
   return ranges.reduce((count, { first, last }) => count + last - first + 1, 0);
 }
+
+/** As "80/tcp" or "10000-12000/udp". */
+export function rangeText({ protocol, first, last }: PortRange): string {
+  return `${first === last ? first : `${first}-${last}`}/${protocol}`;
+}

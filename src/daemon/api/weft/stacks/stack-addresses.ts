@@ -1,9 +1,11 @@
 /** `/weft/stacks/NAME/addresses`: where clients reach a stack's host names and published ports. */
+import { defined } from "../../../../base/data/defined.ts";
 import { nodeName } from "../../../../manager/causes/words.ts";
 import { chooseCertificate } from "../../../../manager/store/queries/certificate-choice.ts";
 import type { Snapshot } from "../../../../manager/store/store.ts";
 import { LABELS } from "../../../../shared/cluster/labels/label-table.ts";
 import type { Node, PortConfig, Service } from "../../../../shared/cluster/objects.ts";
+import { type Port, rangesOf, rangeText } from "../../../../shared/cluster/ports/port-ranges.ts";
 import { publishAccess } from "../../../../shared/cluster/ports/publish-labels.ts";
 import { httpRoutesOf } from "../../../../shared/cluster/routes/http-labels.ts";
 import { stackOf } from "../../../../shared/cluster/services/start-order.ts";
@@ -22,12 +24,9 @@ export function getStackAddresses(call: ApiCall): Answer {
     .filter(({ spec }) => stackOf(spec) === param(call, "name"))
     .toSorted((a, b) => a.spec.name.localeCompare(b.spec.name))
     .flatMap((service) =>
-      [
-        ...urlsOf(snapshot, service, clock.now()),
-        ...(service.endpoint?.ports ?? []).flatMap((port) =>
-          addressesOf(snapshot, service, port, own),
-        ),
-      ].map((address) => ({ Service: service.spec.name, ...address })),
+      [...urlsOf(snapshot, service, clock.now()), ...portsOf(snapshot, service, own)].map(
+        (address) => ({ Service: service.spec.name, ...address }),
+      ),
     );
   return { status: 200, body };
 }
@@ -42,23 +41,40 @@ function urlsOf(snapshot: Snapshot, { spec }: Service, nowMs: number): readonly 
   );
 }
 
-function addressesOf(
+/** A published port at one address. */
+interface Listener extends Port {
+  /** Empty if the node's own address may not answer. */
+  readonly host: string;
+  readonly scope?: string;
+}
+
+/** Consecutive ports that answer at the same addresses are one range. */
+function portsOf(snapshot: Snapshot, service: Service, own: Node | undefined): readonly Address[] {
+  const listeners = (service.endpoint?.ports ?? []).flatMap((port) =>
+    listenersOf(snapshot, service, port, own),
+  );
+  const byPlace = Map.groupBy(listeners, ({ host, scope }) => `${host} ${scope}`);
+  return [...byPlace.values()].flatMap((ports) => {
+    const { host = "", scope } = ports[0] ?? {};
+    return rangesOf(ports).map((range) => ({
+      Address: `${host.includes(":") ? `[${host}]` : host}:${rangeText(range)}`,
+      ...defined({ Scope: scope }),
+    }));
+  });
+}
+
+function listenersOf(
   snapshot: Snapshot,
   { id, spec }: Service,
   port: PortConfig,
   own: Node | undefined,
-): readonly Address[] {
-  const at = (address: string | undefined, { publishedPort, protocol }: PortConfig) =>
-    `${address?.includes(":") ? `[${address}]` : (address ?? "")}:${publishedPort}/${protocol}`;
-  const onNode = (node: Node | undefined, shown: PortConfig, scope: string): Address => {
-    const { boundTo = node?.description?.publishDefault } = publishAccess(
-      spec.labels,
-      shown.publishedPort ?? 0,
-    );
-    // The node's own address may be outside of these networks.
+): readonly Listener[] {
+  const { protocol, publishedPort, targetPort } = port;
+  const onNode = (node: Node | undefined, number: number, scope: string): Listener => {
+    const { boundTo = node?.description?.publishDefault } = publishAccess(spec.labels, number);
     return boundTo === undefined
-      ? { Address: at(node?.status.addr, shown), Scope: scope }
-      : { Address: at("", shown), Scope: `${scope}, only at ${boundTo.join(", ")}` };
+      ? { protocol, port: number, host: node?.status.addr ?? "", scope }
+      : { protocol, port: number, host: "", scope: `${scope}, only at ${boundTo.join(", ")}` };
   };
   if (port.publishMode === "host") {
     return snapshot
@@ -66,17 +82,16 @@ function addressesOf(
       .filter(({ status }) => status.state === "running")
       .flatMap(({ nodeID = "", status }) => {
         const node = snapshot.get("node", nodeID);
-        const bound = status.portStatus?.ports.find(
-          ({ targetPort, protocol }) =>
-            targetPort === port.targetPort && protocol === port.protocol,
-        );
-        const shown = port.publishedPort === undefined ? bound : port;
-        if (node === undefined || shown === undefined) return [];
-        return onNode(node, shown, nodeName(node));
+        const isSame = (one: PortConfig) =>
+          one.targetPort === targetPort && one.protocol === protocol;
+        const number = publishedPort ?? status.portStatus?.ports.find(isSame)?.publishedPort;
+        if (node === undefined || number === undefined) return [];
+        return onNode(node, number, nodeName(node));
       });
   }
+  if (publishedPort === undefined) return [];
   return [
-    ...LABELS.floating.of(spec.labels).map((address) => ({ Address: at(address, port) })),
-    onNode(own, port, "every node"),
+    ...LABELS.floating.of(spec.labels).map((host) => ({ protocol, port: publishedPort, host })),
+    onNode(own, publishedPort, "every node"),
   ];
 }

@@ -29,7 +29,7 @@ export interface RollbackRequest {
 
 export interface StackAddress {
   readonly Service: string;
-  /** As "https://shop.example.com/", or "192.0.2.1:8080/tcp". */
+  /** As "https://shop.example.com/", "192.0.2.1:8080/tcp", or "192.0.2.1:10000-12000/udp". */
   readonly Address: string;
   /** For a port: where else it answers, as "every node". */
   readonly Scope?: string;
