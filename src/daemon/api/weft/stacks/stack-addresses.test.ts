@@ -9,7 +9,8 @@ const api = testApi();
 
 function service(ports: readonly PortConfig[], labels: Labels = {}): Service {
   const spec = { labels: { "com.docker.stack.namespace": "shop", ...labels } };
-  return makeService({ id: "db", name: "shop_db", ports: [...ports], spec });
+  const endpoint = { spec: { mode: "vip", ports }, ports, virtualIPs: [] } as const;
+  return makeService({ id: "db", name: "shop_db", endpoint, spec });
 }
 
 async function addressesOf(one: Service): Promise<readonly StackAddress[]> {
