@@ -9,6 +9,7 @@ export const PARTS = [
   "commands",
   "starts",
   "images",
+  "snapshots",
   "drains",
   "https",
   "failures",
@@ -45,6 +46,7 @@ Measures Weft on hosts of the lab. Needs root. Parts:
   commands    deploy, logs, why and the other commands of daily work at two sizes, compared with Docker Swarm
   starts      CPU time for a task's start on two Docker Engines, compared with Docker Swarm
   images      a deploy of one changed file in an image of 300 MB, compared with Docker Swarm and a registry
+  snapshots   a volume of 500 MB and one of 5 GB, compared with tar into restic on one host
   drains      requests that an update loses, by protocol and server, compared with a stop signal at once
   https       host names: requests for each core, lost requests and changed routes, compared with Traefik and Caddy
   failures    hosts that crash or lose their network, compared with Docker Swarm

@@ -1,4 +1,5 @@
 /** The function that measures each part. */
+
 import { benchCommands } from "./commands/commands.ts";
 import { benchControl } from "./control/control.ts";
 import { benchDrains } from "./drains/drains.ts";
@@ -14,6 +15,7 @@ import { benchPaths } from "./paths/paths.ts";
 import type { Parts } from "./run.ts";
 import { benchScale } from "./scale/scale.ts";
 import { benchSize } from "./size/size.ts";
+import { benchSnapshots } from "./snapshots/snapshots.ts";
 import { benchStarts } from "./starts/starts.ts";
 import { benchSwarm } from "./swarm/swarm.ts";
 import { benchWear } from "./wear/wear.ts";
@@ -25,6 +27,7 @@ export const ALL_PARTS: Parts = {
   commands: benchCommands,
   starts: benchStarts,
   images: benchImages,
+  snapshots: benchSnapshots,
   drains: benchDrains,
   https: benchHttps,
   failures: benchFailures,

@@ -30,6 +30,8 @@ import type { ScaleReport } from "./scale/scale.ts";
 import { renderScale } from "./scale/table.ts";
 import type { SizeReport } from "./size/size.ts";
 import { renderSize } from "./size/table.ts";
+import type { SnapshotResult } from "./snapshots/snapshots.ts";
+import { renderSnapshots } from "./snapshots/table.ts";
 import type { StartsReport } from "./starts/starts.ts";
 import { renderStarts } from "./starts/table.ts";
 import type { SwarmReport } from "./swarm/swarm.ts";
@@ -48,6 +50,7 @@ export interface Report {
   readonly commands?: CommandsReport;
   readonly starts?: StartsReport;
   readonly images?: ImagesReport;
+  readonly snapshots?: readonly SnapshotResult[];
   readonly drains?: DrainsReport;
   readonly https?: HttpsReport;
   readonly failures?: FailuresReport;
@@ -70,6 +73,7 @@ function renderParts(report: Report): readonly string[] {
     commands: report.commands && renderCommands(report.commands),
     starts: report.starts && renderStarts(report.starts),
     images: report.images && renderImages(report.images),
+    snapshots: report.snapshots && renderSnapshots(report.snapshots),
     drains: report.drains && renderDrains(report.drains),
     https: report.https && renderHttps(report.https),
     failures: report.failures && renderFailures(report.failures),

@@ -32,7 +32,7 @@ required="nft:nftables ip:iproute2 iptables:iptables dockerd:docker.io docker:do
   /usr/lib/python3/dist-packages/docker/__init__.py:python3-docker"
 stream="/usr/lib/nginx/modules/ngx_stream_module.so:libnginx-mod-stream"
 # The lab's hosts use the firewalls. This machine's own firewall does not change.
-test="ufw:ufw firewall-cmd:firewalld mmdebstrap:mmdebstrap luacheck:lua-check $stream"
+test="ufw:ufw firewall-cmd:firewalld mmdebstrap:mmdebstrap luacheck:lua-check restic:restic $stream"
 # For the completions and the man page.
 test="$test fish:fish zsh:zsh groff:groff-base"
 # Debian 12's docker command has BuildKit built in.
@@ -44,9 +44,9 @@ grep -qs "^VERSION_CODENAME=bookworm$" /etc/os-release ||
     /usr/x86_64-linux-gnu/include/dlfcn.h:libc6-dev-amd64-cross /usr/aarch64-linux-gnu/include/dlfcn.h:libc6-dev-arm64-cross"
 slow="sshd:openssh-server ssh:openssh-client ansible-playbook:ansible prometheus:prometheus
   keepalived:keepalived chromium:chromium promtool:promtool|prometheus h2load:nghttp2-client serf:serf npm:npm
-  pg_ctlcluster:postgresql restic:restic setfattr:attr setfacl:acl setcap:libcap2-bin lego:lego knotd:knot
+  pg_ctlcluster:postgresql setfattr:attr setfacl:acl setcap:libcap2-bin lego:lego knotd:knot
   caddy:caddy"
-soak="pg_ctlcluster:postgresql restic:restic"
+soak="pg_ctlcluster:postgresql"
 programs="pg_ctlcluster:postgresql etcdctl:etcd-client redis-server:redis-server mosquitto:mosquitto
   mosquitto_pub:mosquitto-clients memcached:memcached beanstalkd:beanstalkd bindfs:bindfs"
 machines="qemu-system-x86_64:qemu-system-x86 mmdebstrap:mmdebstrap mkfs.ext4:e2fsprogs ssh:openssh-client faketime:faketime"
@@ -65,7 +65,7 @@ main() {
     soak) need_lab; install_packages "$required $soak $(npm_package)"; install_docker_cli; install_proxies ;;
     programs) need_lab; install_packages "$required $programs $(npm_package)"; install_docker_cli ;;
     search) need_lab; install_packages "$required $test $slow $soak $programs $kernels"; install_docker_cli; install_proxies ;;
-    bench) need_lab; install_packages "$required $bench $(npm_package)"; install_docker_cli; install_compose; install_proxies ;;
+    bench) need_lab; install_packages "$required $bench restic:restic $(npm_package)"; install_docker_cli; install_compose; install_proxies ;;
     deps) need_libatomic; install_modules; link_node; return ;;
     *) fail "unknown argument $1; it takes none, 'test', 'slow', 'release', 'machines', 'soak', 'programs', 'search', 'bench' or 'deps'" ;;
   esac

@@ -27,10 +27,15 @@ const ORDERS: Readonly<Record<string, readonly (readonly string[])[]>> = {
     ["orchestrator", "dispatcher"],
     ["autoscaler"],
     ["causes"],
-    ["control"],
+    ["control", "snapshots"],
     ["one-offs", "rebalancer", "releases", "volume-moves"],
   ],
-  "src/node": [["datapath", "gossip", "keeper", "engine"], ["proxy"], ["floating"], ["agent"]],
+  "src/node": [
+    ["datapath", "gossip", "keeper", "engine"],
+    ["proxy", "snapshots"],
+    ["floating"],
+    ["agent"],
+  ],
   "src/node/datapath": [
     ["desired"],
     ["plan"],

@@ -74,6 +74,9 @@ groups:
             (weft_host_certificate_expiry_timestamp_seconds - weft_host_certificate_start_timestamp_seconds) / 6, 14 * 86400)
         annotations:
           { summary: "The certificate of {{ $labels.host }} expires soon. Run 'weft acme status'." }
+      - alert: WeftSnapshotFails
+        expr: max(weft_snapshot_problems) > 0
+        annotations: { summary: "A snapshot has failed or is overdue. 'weft why' names the cause." }
       - alert: WeftNoLeader
         expr: absent(weft_manager_leader == 1)
         for: 1m

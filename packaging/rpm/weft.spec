@@ -10,10 +10,10 @@ Version: @VERSION@
 Release: 1
 Summary: Docker Swarm's orchestrator and routing mesh as a program of its own
 License: Apache-2.0
-Requires: glibc >= 2.34, libstdc++ >= 8,@LIBATOMIC@ systemd, findutils, util-linux, tzdata
+Requires: glibc >= 2.34, libstdc++ >= 8,@LIBATOMIC@ systemd, findutils, tar, util-linux, tzdata
 Requires: nftables >= 1:0.9.8, iproute, (iptables-nft or iptables)
 Requires: (docker-ce >= 3:20.10 or moby-engine >= 20.10)
-Recommends: iputils, haproxy >= 2.6, rsync, socat, tar
+Recommends: iputils, haproxy >= 2.6, rsync, socat, restic >= 0.14
 
 %description
 A service publishes a port, and every node of the cluster answers on it. Docker's

@@ -29,6 +29,7 @@ import { userProgram } from "../node/floating/user-program.ts";
 import { keeperVersion } from "../node/keeper/keeper-version.ts";
 import { ensureKeeper } from "../node/keeper/launch.ts";
 import { ManagedHAProxy } from "../node/proxy/managed-haproxy.ts";
+import { FilesServer } from "../node/snapshots/files-server.ts";
 import type { GenericResource } from "../shared/cluster/objects.ts";
 import { systemdSocket } from "./api/server/listeners.ts";
 import { ApiServer, type TlsFiles } from "./api/server/server.ts";
@@ -149,6 +150,7 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
       forbidsContainerOptions: options.forbidsContainerOptions,
     },
   );
+  const files = new FilesServer({ engine: engineClient, socketPath, dataDir, clock: systemClock });
   const node = new WeftNode(
     {
       engine,
@@ -191,6 +193,7 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
       electionMs: options.electionMs,
       onApiConnection: (connection, from) => api.adopt(connection, from),
       serveTask: (connection, containerID) => api.serveTask(connection, containerID),
+      serveFiles: (connection) => files.serve(connection),
     },
   );
   const api = new ApiServer({

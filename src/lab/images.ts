@@ -171,11 +171,9 @@ const RECIPES: Readonly<Record<ImageName, Recipe>> = {
     node: true,
     config: { Entrypoint: ["/usr/local/bin/node"], Cmd: [], Env: [PATH] },
   },
-  // With restic, for backups.
   postgres: {
     programs: {
       "/bin/busybox": "busybox-static",
-      "/usr/bin/restic": "restic",
       ...Object.fromEntries(POSTGRES_FILES.map((file) => [`${POSTGRES}/${file}`, "postgresql"])),
     },
     files: {

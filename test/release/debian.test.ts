@@ -27,6 +27,7 @@ import { NETWORKS } from "./features/networks.ts";
 import { OPERATIONS } from "./features/operations.ts";
 import { PORTS } from "./features/ports.ts";
 import { SCALING } from "./features/scaling.ts";
+import { SNAPSHOTS } from "./features/snapshots.ts";
 import { SYSTEMD } from "./features/systemd.ts";
 import { TASKS } from "./features/tasks.ts";
 import { TIMING } from "./features/timing.ts";
@@ -45,6 +46,7 @@ const FEATURES = {
   ...TIMING,
   ...SCALING,
   ...VOLUME_MOVE,
+  ...SNAPSHOTS,
   ...COMPOSE_FILES,
   ...CERTIFICATES,
   ...OPERATIONS,

@@ -1,35 +1,48 @@
-/** One repository of restic in memory, with version 2 of its REST protocol. Run it with the port as its argument. */
+/** One repository of restic, with version 2 of its REST protocol. Run it with the port and a directory as its arguments. */
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { createServer } from "node:http";
+import { join } from "node:path";
 
-const files = new Map<string, Buffer>();
+const [port, directory = ""] = process.argv.slice(2);
+const pathOf = (url: string) => join(directory, encodeURIComponent(url));
+mkdirSync(directory, { recursive: true });
 
 const server = createServer((request, response) => {
   const { method, url = "", headers } = request;
-  const file = files.get(url);
   if (method === "POST") {
     const chunks: Buffer[] = [];
     request.on("data", (chunk: Buffer) => chunks.push(chunk));
     request.on("end", () => {
-      files.set(url, Buffer.concat(chunks));
+      writeFileSync(pathOf(url), Buffer.concat(chunks));
       response.end();
     });
   } else if (method === "DELETE") {
-    files.delete(url);
+    rmSync(pathOf(url), { force: true });
     response.end();
   } else if (url.endsWith("/")) {
-    const entries = [...files]
-      .filter(([path]) => path.startsWith(url))
-      .map(([path, { length }]) => ({ name: path.slice(url.length), size: length }));
+    const entries = readdirSync(directory)
+      .map(decodeURIComponent)
+      .filter((each) => each.startsWith(url))
+      .map((each) => ({ name: each.slice(url.length), size: statSync(pathOf(each)).size }));
     response.setHeader("Content-Type", "application/vnd.x.restic.rest.v2");
     response.end(JSON.stringify(entries));
-  } else if (file === undefined) {
+  } else if (!existsSync(pathOf(url))) {
     response.writeHead(404).end();
   } else {
     const [, first, last] = /^bytes=(\d+)-(\d*)$/.exec(headers.range ?? "") ?? [];
+    const file = readFileSync(pathOf(url));
     const part = file.subarray(Number(first ?? 0), last ? Number(last) + 1 : undefined);
     response
       .writeHead(first === undefined ? 200 : 206, { "Content-Length": part.length })
       .end(part);
   }
 });
-server.listen(Number(process.argv[2]), () => process.stdout.write("listening\n"));
+server.listen(Number(port), () => process.stdout.write("listening\n"));

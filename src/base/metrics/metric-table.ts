@@ -63,6 +63,12 @@ export const CLUSTER_METRICS = {
     "Time since the schedule's first time that no successful run has followed, or 0. It grows while runs last, fail or are skipped, and while the job is held.",
     "service",
   ),
+  weft_snapshot_problems: gauge(
+    "Problems of `weft snapshot` in `weft why`: missing volumes, a failed or overdue snapshot, a failed check.",
+  ),
+  weft_snapshot_last_success_timestamp_seconds: gauge(
+    "Start of the last snapshot that lacks nothing, or 0.",
+  ),
   weft_nodes: gauge("Nodes that are `ready`, `unknown`, `disconnected` or `down`.", "state"),
   weft_host_certificate_start_timestamp_seconds: gauge(
     "Start of the validity of a host name's certificate. A name without one has no series.",

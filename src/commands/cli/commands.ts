@@ -48,6 +48,7 @@ const GROUPS: Readonly<Record<string, Loaders>> = {
     version: async () => (await import("./version.ts")).versionCommand,
   },
   "Backups and recovery": {
+    snapshot: async () => (await import("./snapshot/snapshot.ts")).snapshotCommand,
     backup: async () => (await import("./recovery/backup.ts")).backupCommand,
     restore: async () => (await import("./recovery/restore.ts")).restoreCommand,
     repair: async () => (await import("./recovery/repair.ts")).repairCommand,

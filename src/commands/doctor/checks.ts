@@ -16,6 +16,7 @@ import type { HostFacts, KernelFacts } from "./facts.ts";
 import { type Finding, fail, findingOf, ok, REPAIRED_BY_DAEMON, warn } from "./finding.ts";
 import { limitFindings } from "./limit-checks.ts";
 import { proxyFindings } from "./proxy-checks.ts";
+import { snapshotFindings } from "./snapshot-checks.ts";
 import { wayFindings } from "./way-checks.ts";
 
 const TUNNEL_PORT = "4789/udp";
@@ -46,6 +47,7 @@ export function findingsOf(facts: HostFacts): Finding[] {
     ...proxyFindings(facts.proxy, facts.usesDnf),
     ...clusterFindings(facts),
     ...ways(facts),
+    ...snapshotFindings(facts.snapshots),
   ];
 }
 

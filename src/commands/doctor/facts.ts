@@ -121,6 +121,15 @@ export interface MeshFacts {
 }
 
 /** The encrypted tunnels of this node, as its daemon reports them. */
+export interface SnapshotFacts {
+  readonly isEnabled: boolean;
+  /** The number of volumes that a snapshot would take. */
+  readonly volumes: number;
+  /** Undefined before the first snapshot. */
+  readonly last: { readonly problems: readonly string[] } | undefined;
+  readonly hasRestic: boolean;
+}
+
 export interface EncryptionFacts {
   /** Why this node cannot encrypt; empty if it can. */
   readonly problem: string;
@@ -175,6 +184,8 @@ export interface HostFacts {
   readonly nodes: readonly NodeFacts[];
   /** On a manager: the networks that are unencrypted between public addresses, and the steps that encrypt them. */
   readonly exposure?: { readonly problem: string; readonly fix: string } | undefined;
+  /** On a manager. */
+  readonly snapshots?: SnapshotFacts | undefined;
   readonly mesh: MeshFacts | undefined;
   /** One for each of the mesh's peers. */
   readonly ways?: readonly WayFacts[];

@@ -7,9 +7,17 @@ import { hostOf } from "../../base/net/host-port.ts";
 import { withoutRpcWords } from "../../base/text/rpc-words.ts";
 import type { OverlaySubnet } from "../../shared/cluster/networks/hidden-routes.ts";
 import { decodeNetworks } from "../../shared/docker/engine-objects.ts";
-import { decoder, flag, list, object, optionalText, text } from "../../shared/docker/fields.ts";
+import {
+  decoder,
+  flag,
+  list,
+  object,
+  optionalNumber,
+  optionalText,
+  text,
+} from "../../shared/docker/fields.ts";
 import { decodeNodes } from "../../shared/docker/swarm-objects.ts";
-import type { GossipFacts, MemberFacts, NodeFacts } from "./facts.ts";
+import type { GossipFacts, MemberFacts, NodeFacts, SnapshotFacts } from "./facts.ts";
 
 /** Resolves with the JSON answer to a GET request; rejects when the daemon does not answer or refuses. */
 export type AskDaemon = (path: string) => Promise<unknown>;
@@ -81,6 +89,26 @@ export async function readNodes(ask: AskDaemon): Promise<readonly NodeFacts[]> {
     message: Status.Message,
     isManager: Spec.Role === "manager",
   }));
+}
+
+const decodeSnapshots = decoder(
+  object({
+    Repository: optionalText,
+    Volumes: optionalNumber,
+    Last: object({ ID: optionalText, Problems: list(text) }),
+  }),
+);
+
+/** Undefined if the daemon does not answer. */
+export async function readSnapshots(
+  ask: AskDaemon,
+  hasRestic: boolean,
+): Promise<SnapshotFacts | undefined> {
+  const answer = await answerOf(ask, "/weft/snapshots/status");
+  if (answer === undefined) return undefined;
+  const { Repository, Volumes = 0, Last } = decodeSnapshots(answer);
+  const last = Last.ID === undefined ? undefined : { problems: Last.Problems };
+  return { isEnabled: Repository !== undefined, volumes: Volumes, last, hasRestic };
 }
 
 /** Undefined when the daemon does not answer, or has no such call. */

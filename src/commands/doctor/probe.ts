@@ -42,6 +42,7 @@ import {
   readMember,
   readNodes,
   readOverlaySubnets,
+  readSnapshots,
 } from "./probe-daemon.ts";
 import { probeEncryption, readExposure } from "./probe-encryption.ts";
 import { probeKernel } from "./probe-kernel.ts";
@@ -118,6 +119,8 @@ export async function probeHost({ engineSocket, askDaemon, etcd }: ProbeInit): P
     nodes,
     overlaySubnets: member?.state === "active" ? await readOverlaySubnets(askDaemon) : [],
     exposure: member?.isManager === true ? await readExposure(askDaemon) : undefined,
+    snapshots:
+      member?.isManager === true ? await readSnapshots(askDaemon, isOnPath("restic")) : undefined,
     proxy: await probeProxy(isRoot, closedInIptables),
     etcdProblem: await etcdProblem(etcd),
     isEtcdNamed: etcd !== undefined,

@@ -135,6 +135,13 @@ const BODIES: Readonly<Record<string, unknown>> = {
   // Without HTTPS, so that no request leaves the process.
   "/weft/acme/enable": { Email: "me@example.com", Agree: true, Directory: "http://ca.test/dir" },
   "/weft/volumes/moves": { Volume: "data", To: "n2", Image: "rsync", Identity: "key" },
+  "/weft/snapshots/enable": {
+    Repository: "/a",
+    Password: "b",
+    Variables: { A: "1" },
+    Schedule: "@daily",
+  },
+  "/weft/snapshots/restore": { Name: "web", Snapshot: "4f2a91c7", Begin: true, Plan: ["a"] },
   "/weft/reconnect": { Manager: "192.168.99.100:2377" },
 };
 const IDS: Readonly<Record<string, readonly string[]>> = {
@@ -279,6 +286,8 @@ const WITHOUT_BODY = [
   "/weft/promote",
   "/weft/rebalance",
   "/weft/rebalance/stop",
+  "/weft/snapshots",
+  "/weft/snapshots/disable",
   "/weft/gossip/rotate-key",
   "/weft/floating/move",
   "/weft/volumes/policy",

@@ -77,6 +77,9 @@ import {
   postRebalance,
   postRebalanceStop,
 } from "./weft/services/rebalance.ts";
+import { postSnapshotRestore } from "./weft/snapshots/snapshot-restores.ts";
+import { postSnapshotsDisable, postSnapshotsEnable } from "./weft/snapshots/snapshot-settings.ts";
+import { getSnapshotStatus, listSnapshots, postSnapshot } from "./weft/snapshots/snapshots.ts";
 import { listReleases } from "./weft/stacks/release-list.ts";
 import { getStackAddresses } from "./weft/stacks/stack-addresses.ts";
 import { attachImages, postRelease, postStackPlan } from "./weft/stacks/stack-deploys.ts";
@@ -348,6 +351,27 @@ export const API_ROUTES: readonly ApiRoute[] = [
     getBackup,
     "saves the whole cluster as one file, for `weft restore`. Without a quorum it needs `allowOutdated=true`",
   ),
+  weft(
+    "GET",
+    "/weft/snapshots",
+    listSnapshots,
+    "lists the repository's snapshots, or those of `name`",
+  ),
+  weft(
+    "GET",
+    "/weft/snapshots/status",
+    getSnapshotStatus,
+    "shows the last snapshot, and the restores",
+  ),
+  change("POST", "/weft/snapshots", postSnapshot, "orders a snapshot"),
+  change(
+    "POST",
+    "/weft/snapshots/enable",
+    postSnapshotsEnable,
+    "tries a repository, and stores it",
+  ),
+  change("POST", "/weft/snapshots/disable", postSnapshotsDisable, "deletes its credentials"),
+  change("POST", "/weft/snapshots/restore", postSnapshotRestore, "plans or begins a restore"),
   weft(
     "POST",
     "/weft/reconnect",

@@ -66,6 +66,7 @@ test("a member whose first part cannot stop stops the others, and reports the fa
       onManagers: () => {},
       addressProblem: () => "",
       serveTask: () => {},
+      serveFiles: () => {},
       onRemoved: () => {},
       onRole: () => {},
       onMembership: () => {},

@@ -109,6 +109,7 @@ export interface MemberInit {
   readonly onMembership: (nodeID: string, change: "suspected" | "dead") => void;
   /** Answers managers' requests for a task's container. */
   readonly serveTask: TaskAccess["serve"];
+  readonly serveFiles: TaskAccess["serveFiles"];
   /** Whether the node's private key cannot be read. The node then has no session, and everything else continues. */
   readonly isLocked?: boolean;
 }
@@ -238,6 +239,7 @@ export class MemberRole implements Startable {
             containerOf: (taskID) => this.agent.containerOf(taskID),
             usage: () => this.agent.queries.usage(),
             serve: this.#init.serveTask,
+            serveFiles: this.#init.serveFiles,
           },
           clock: this.#components.clock,
           random: this.#components.random,

@@ -37,6 +37,7 @@ export interface NodeInit {
   readonly onApiConnection: (connection: TLSSocket, from: "manager" | "member") => void;
   /** Answers managers' requests for a task's container. */
   readonly serveTask: TaskAccess["serve"];
+  readonly serveFiles: TaskAccess["serveFiles"];
 }
 
 /** The store for a manager's start: its own, or that of the managers that it joins. Neither if it only starts again. */
@@ -123,6 +124,7 @@ export class RunningNode {
       onMembership: (nodeID, change) => manager?.onMembership(nodeID, change),
       onRole: (role) => events.onRole(role),
       serveTask: init.serveTask,
+      serveFiles: init.serveFiles,
       isLocked: this.isLocked,
     });
   }
@@ -140,7 +142,7 @@ export class RunningNode {
     const imageSource: ImageSource = {
       read: async (request) => await running?.member.images.read(request),
     };
-    const manager = new ManagerRole(
+    const manager: ManagerRole = new ManagerRole(
       { ...components, imageSource },
       {
         ...beginning,
@@ -154,6 +156,12 @@ export class RunningNode {
         goneTasks: (nodeID) => running?.member.membership.goneTasks(nodeID) ?? [],
         isAliveInGossip: (nodeID) => running?.member.membership.isAlive(nodeID) ?? false,
         hasSession: () => running?.member.hasSession ?? false,
+        backUpState: async (send) => {
+          const { sendBackup } = await import("../recovery/backup.ts");
+          const state = running?.state ?? init.state;
+          const request = { allowsOutdated: false, send };
+          await sendBackup({ dataDir, manager, state, clock: components.clock }, request);
+        },
         onStale: () => events.onStale(),
         onLostEntries: () => events.onLostEntries(),
       },

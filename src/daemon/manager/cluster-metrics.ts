@@ -11,6 +11,7 @@ import { statusOfService } from "../api/services/service-view.ts";
 import { hostCertificateFamilies } from "./host-certificate-metrics.ts";
 import { scaleFamilies } from "./scale-metrics.ts";
 import { scheduleFamilies } from "./schedule-metrics.ts";
+import { snapshotFamilies } from "./snapshot-metrics.ts";
 import { volumeFamilies } from "./volume-metrics.ts";
 
 const DOCKER_STATES: readonly DockerNodeState[] = ["ready", "unknown", "disconnected", "down"];
@@ -44,6 +45,7 @@ export async function clusterFamilies(
     ...scaleFamilies(snapshot),
     ...nodeFamilies(snapshot),
     ...volumeFamilies(snapshot, nowMs),
+    ...snapshotFamilies(snapshot, nowMs),
     ...hostCertificateFamilies(snapshot, nowMs),
   ];
 }

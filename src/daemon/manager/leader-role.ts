@@ -18,6 +18,9 @@ import { OneOffs } from "../../manager/one-offs/one-offs.ts";
 import { startControlLoops } from "../../manager/orchestrator/control-loops.ts";
 import { Rebalancer } from "../../manager/rebalancer/rebalancer.ts";
 import { ReleaseKeeper } from "../../manager/releases/release-keeper.ts";
+import type { OpenRepository } from "../../manager/snapshots/repository.ts";
+import { Snapshots } from "../../manager/snapshots/snapshots.ts";
+import type { BackUpState } from "../../manager/snapshots/take-snapshot.ts";
 import type { DriverStore } from "../../manager/store/driver-store.ts";
 import type { StoreKeys } from "../../manager/store/store-keys.ts";
 import { MoveReaper } from "../../manager/volume-moves/move-reaper.ts";
@@ -51,6 +54,8 @@ export interface LeaderComponents {
   /** Docker's plugins of this host. */
   readonly plugins: Plugins;
   readonly imageSource: ImageSource;
+  readonly openRepository: OpenRepository;
+  readonly backUpState: BackUpState;
   /** IDs of the tasks that a node has announced as gone in the gossip. */
   readonly goneTasks: (nodeID: string) => readonly string[];
   /** Whether this manager's gossip has the node as alive. */
@@ -65,6 +70,7 @@ export class LeaderRole implements Startable {
   readonly rootRotator: RootRotator;
   readonly lock: ClusterLock;
   readonly oneOffs: OneOffs;
+  readonly snapshots: Snapshots;
   readonly #components: LeaderComponents;
   readonly #rebalancer: Rebalancer;
   readonly #autoscaler: Autoscaler;
@@ -110,6 +116,10 @@ export class LeaderRole implements Startable {
     this.#releases = new ReleaseKeeper({ store, clock, log });
     this.#moveReaper = new MoveReaper({ store, clock, log });
     this.oneOffs = new OneOffs({ store, clock, log });
+    this.snapshots = new Snapshots({
+      ...components,
+      reachFiles: (id) => this.dispatcher.relays.reachFiles(id),
+    });
     this.#volumes = new VolumeController({ store, clock, log, plugins });
     this.#orders = new CertificateOrders({
       store,
@@ -144,6 +154,7 @@ export class LeaderRole implements Startable {
     this.#autoscaler.start();
     this.#releases.start();
     this.#moveReaper.start();
+    this.snapshots.start();
     this.#orders.start();
     // With several managers this waits for most of them, and the leader must not.
     if (this.#components.replicated() === undefined) await this.lock.apply();
@@ -169,6 +180,7 @@ export class LeaderRole implements Startable {
     this.#ended.abort();
     await stopAll([
       () => this.oneOffs.stop(),
+      () => this.snapshots.stop(),
       () => this.lock.stop(),
       () => this.stopMembers(),
       () => this.#orders.stop(),

@@ -43,6 +43,7 @@ export function managerBackend(init: ManagerBackendInit): ManagerBackend {
     changeRoot: async (asked, write) => await leading().rootRotator.change(asked, write),
     logs: (subscription, signal) => leading().dispatcher.logs(subscription, signal),
     oneOffs: () => leading().oneOffs,
+    snapshots: () => leading().snapshots,
     checkSecretDriver: async (name) => void (await plugins.find(name, SECRET_PROVIDER)),
     hostRoutes: readHostRoutes,
     surveyMesh: async (what) => await leading().dispatcher.surveyMesh(what),

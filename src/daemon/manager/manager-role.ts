@@ -15,6 +15,8 @@ import type { MetricFamily } from "../../base/metrics/metrics.ts";
 import { NodeCA } from "../../manager/ca/node-ca.ts";
 import type { ManagerRequest } from "../../manager/etcd/manager-link.ts";
 import type { ReplicatedStore } from "../../manager/etcd/replicated-store.ts";
+import { RESTIC_CACHE, ResticRepository } from "../../manager/snapshots/repository.ts";
+import type { BackUpState } from "../../manager/snapshots/take-snapshot.ts";
 import { AutomaticCopies } from "../../manager/store/automatic-copies.ts";
 import type { DriverStore } from "../../manager/store/driver-store.ts";
 import { storeDirectory } from "../../manager/store/open-store.ts";
@@ -77,6 +79,7 @@ export interface ManagerInit extends ManagerStoreInit {
   readonly failedMembers: () => readonly string[];
   /** IDs of the tasks that a node has announced as gone in the gossip. */
   readonly goneTasks: (nodeID: string) => readonly string[];
+  readonly backUpState: BackUpState;
   /** Whether this manager's gossip has the node as alive. */
   readonly isAliveInGossip: (nodeID: string) => boolean;
   /** Whether this node's agent has a session with a leader. */
@@ -384,6 +387,9 @@ export class ManagerRole implements Startable {
       replicated: () => this.#store.replicated,
       usesEtcd: () => this.#store.usesEtcd,
       onAlone: () => void this.#shrink(),
+      openRepository: (access, signal) =>
+        new ResticRepository(access, join(this.#init.dataDir, RESTIC_CACHE), signal),
+      backUpState: this.#init.backUpState,
       goneTasks: this.#init.goneTasks,
       isAliveInGossip: this.#init.isAliveInGossip,
     });

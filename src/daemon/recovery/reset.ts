@@ -11,6 +11,7 @@ import type { Logger } from "../../base/logger.ts";
 import { DISCOVERY_SOCKET, engineSocketOf } from "../../base/net/engine-socket.ts";
 import { nftIn } from "../../kernel/nft/open-nft.ts";
 import { LEGO_DIRECTORY } from "../../manager/acme/lego.ts";
+import { RESTIC_CACHE } from "../../manager/snapshots/repository.ts";
 import { readRecordedContainers } from "../../node/agent/tasks/recorded-containers.ts";
 import { openDatapath } from "../../node/datapath/index.ts";
 import { DockerEngine } from "../../node/engine/docker/docker-engine.ts";
@@ -104,7 +105,7 @@ async function removeRunFiles(apiSockets: readonly string[]): Promise<void> {
 /** Weft's files below its data directory. The directory itself may be the user's, and the volumes' records stay with the volumes. */
 const STATE = [
   ...["store", "certificates", "agent", "keeper", "node.json", REPLACED_STORE, "backup.new"],
-  ...["daemon.lock", "daemon.lock-journal"],
+  ...["daemon.lock", "daemon.lock-journal", RESTIC_CACHE],
 ];
 
 /** With the keeper up, as each removal asks its plugin, and without an answer the Engine waits for long. */

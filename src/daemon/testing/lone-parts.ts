@@ -9,6 +9,7 @@ const refuse = (connection: Duplex) => void connection.destroy();
 export const WITHOUT_API = {
   onApiConnection: refuse,
   serveTask: refuse,
+  serveFiles: refuse,
 } satisfies Partial<NodeInit>;
 
 export const LONE_MANAGER = {
@@ -17,6 +18,7 @@ export const LONE_MANAGER = {
   goneTasks: () => [],
   isAliveInGossip: () => false,
   hasSession: () => false,
+  backUpState: async () => {},
   onStale: () => {},
   onLostEntries: () => {},
 } satisfies Partial<ManagerInit>;

@@ -42,6 +42,7 @@ export type CauseKind =
   | "skipped-run"
   | "canary"
   | "scaling"
+  | "snapshot"
   | "update-paused"
   | "rolled-back";
 

@@ -7,6 +7,7 @@ import { isBetweenRuns } from "../orchestrator/jobs/scheduled-runs.ts";
 import { hasFailed, isPeriodic } from "../orchestrator/slots/restart-counts.ts";
 import { isEndedByPolicy, shouldRestart } from "../orchestrator/slots/restart-policy.ts";
 import { isCanary, type Slot } from "../orchestrator/slots/slots.ts";
+import { restoreHolding } from "../store/records/snapshot-records.ts";
 import type { Condition, Severity } from "./cause.ts";
 import { runsText } from "./services/schedule-causes.ts";
 import { isMeantForNoNode, type Subject } from "./subject.ts";
@@ -32,6 +33,9 @@ export interface Progress {
 
 export function progressOf(subject: Subject): Progress {
   const { spec } = subject.service;
+  const restore = restoreHolding(subject.snapshot, subject.service);
+  if (restore !== undefined)
+    return { condition: "stopped", summary: `it waits for the restore of ${restore.snapshotID}` };
   const hold = LABELS.hold.of(spec.labels);
   if (hold === "true" || hold === "prepared") {
     return {

@@ -18,6 +18,7 @@ import type { NodeCertificates } from "../../shared/protocol/host-certificates.t
 import { awaitedDirectories, mayAwaitDirectories } from "../local-volumes/awaited-directories.ts";
 import { concernsCertificates } from "../store/queries/route-certificates.ts";
 import { devicePathsOfService, wantedDevices } from "../store/queries/wanted-devices.ts";
+import { changesRestores, restoredVolumes } from "../store/records/snapshot-records.ts";
 import type { Change, Snapshot, Store } from "../store/store.ts";
 import type { Attachments } from "./attachments.ts";
 import { DirtySet, type TakenChanges } from "./dirty-set.ts";
@@ -120,7 +121,7 @@ export class NodeUpdates {
     this.#changes.markChange(change);
     if (concernsCertificates(change)) this.#areCertificatesDirty = true;
     if (concernsDevices(change)) this.#devices = undefined;
-    if (concernsDirectories(change)) this.#directories = undefined;
+    if (concernsDirectories(change) || changesRestores(change)) this.#directories = undefined;
     this.markDirty();
   }
 
@@ -159,7 +160,9 @@ export class NodeUpdates {
       );
     this.#areCertificatesDirty = false;
     this.#devices ??= wantedDevices(snapshot);
-    this.#directories ??= awaitedDirectories(snapshot);
+    this.#directories ??= [
+      ...new Set([...awaitedDirectories(snapshot), ...restoredVolumes(snapshot)]),
+    ];
     // A task may have to stop without a change of the mesh, if it was draining before.
     const areTasksDirty = changes.mesh === "all" || changes.mesh.serviceIDs.size > 0;
     if (this.#mesh !== before || areTasksDirty)

@@ -1,4 +1,5 @@
 /** Chooses the node for `weft run`. A user waits for the answer, so an obstacle is a refusal and no pending task. Pure. */
+
 import { defined, present } from "../../base/data/defined.ts";
 import { ConflictError } from "../../base/errors.ts";
 import { commandLine } from "../../base/text/shell-command.ts";
@@ -21,6 +22,7 @@ import { unavailability } from "../scheduler/filters.ts";
 import { NodeInfo, usageOf } from "../scheduler/node-info.ts";
 import { Pipeline } from "../scheduler/pipeline.ts";
 import { VolumeUses } from "../scheduler/volume-uses.ts";
+import { restoreHolding } from "../store/records/snapshot-records.ts";
 import type { Snapshot } from "../store/store.ts";
 import { type OneOffRequest, oneOffTask } from "./one-off-task.ts";
 
@@ -31,6 +33,8 @@ export function planOneOff(
   request: OneOffRequest,
   now: string,
 ): Task {
+  if (restoreHolding(snapshot, service))
+    throw new ConflictError(`the restore of ${service.spec.name} is not finished`);
   const tasks = snapshot.tasksOfService(service.id).toSorted(byRelevance);
   const task = oneOffTask(service, request, { slot: slotOf(service, tasks), now });
   const homes = homesOf(snapshot, service, task, tasks);

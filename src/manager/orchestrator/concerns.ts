@@ -1,4 +1,5 @@
 /** Decides which changes in the store matter to the orchestrator. */
+
 import { onceForEach } from "../../base/data/memo.ts";
 import {
   isExpectedBack,
@@ -16,6 +17,7 @@ import { sameValue } from "../../shared/cluster/same-value.ts";
 import { hasEnded, isPrepared } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { mayChangeTwins } from "../../shared/cluster/volumes/twin-tasks.ts";
 import { begunMove } from "../store/queries/rebalancing.ts";
+import { changesRestores } from "../store/records/snapshot-records.ts";
 import type { Change, Snapshot } from "../store/store.ts";
 import { servicesWriting } from "./placement/databases.ts";
 import { isStoppingWriter, mayAwaitWriter } from "./placement/volume-guard.ts";
@@ -51,8 +53,9 @@ export function servicesConcernedBy(change: Change, snapshot: Snapshot): readonl
         .flatMap(({ from }) => snapshot.tasksOfNode(from.nodeID).map(({ serviceID }) => serviceID));
       return [...clusters.flatMap((cluster) => begunMove(cluster)?.serviceID ?? []), ...frozen];
     }
-    case "network":
     case "secret":
+      return changesRestores(change) ? snapshot.list("service").map(({ id }) => id) : [];
+    case "network":
     case "config":
     case "attachment":
       return [];

@@ -5,10 +5,11 @@ import { atOnce, type InParts } from "../../base/in-parts.ts";
 import { isJob, type Node, type Service, type Task } from "../../shared/cluster/objects.ts";
 import { canaryWaitOf } from "../../shared/cluster/services/canary.ts";
 import { isHeldWithoutTasks } from "../../shared/cluster/services/hold.ts";
-import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { hasEnded, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { weightOf } from "../store/batches.ts";
 import { findCluster } from "../store/queries/finders.ts";
 import { begunMove } from "../store/queries/rebalancing.ts";
+import { restoreHolding } from "../store/records/snapshot-records.ts";
 import type { Snapshot } from "../store/store.ts";
 import { Deadlines, Delays, type Moment } from "./delays.ts";
 import { jobStep } from "./jobs/jobs.ts";
@@ -67,6 +68,9 @@ export function* planSteps(snapshot: Snapshot, init: PlanServiceInit): InParts<S
   const before = snapshot.tasksOfService(init.serviceID);
   const stored = snapshot.get("service", init.serviceID);
   if (stored === undefined || isHeldWithoutTasks(stored.spec)) return { tasks: removed(before) };
+  // A job keeps its ended tasks, or it would run again on the restored files.
+  if (restoreHolding(snapshot, stored) !== undefined)
+    return { tasks: removed(before.filter((task) => !isJob(stored.spec) || !hasEnded(task))) };
   const service = databaseStep(snapshot, stored);
   const deadlines = new Deadlines(init.moment, init.delays);
   const context: ServiceContext = {

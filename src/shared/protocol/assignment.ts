@@ -170,6 +170,8 @@ export interface TaskAccess {
   containerOf(taskID: string): string | undefined;
   /** Answers the HTTP requests on a connection that may reach only this container. */
   serve(connection: Duplex, containerID: string): void;
+  /** Answers one request for the files of this node's volumes. */
+  serveFiles(connection: Duplex): void;
   usage(): Promise<MeasuredUsage>;
 }
 

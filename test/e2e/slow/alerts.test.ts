@@ -36,6 +36,10 @@ const SITUATIONS: Readonly<Record<string, Situation>> = {
     },
     firing: [],
   },
+  "a snapshot fails": {
+    series: { weft_snapshot_problems: "0x10 1x9" },
+    firing: ["WeftSnapshotFails"],
+  },
   "short events": {
     series: {
       ...service("web", "1x18 0 0", "updating"),

@@ -1,13 +1,10 @@
 /** A reader's way through the manual: the tutorial, then each guide in the map's order, in one cluster without a clean-up. */
 import assert from "node:assert/strict";
-import { existsSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { after, before, describe, it } from "node:test";
-import { REPOSITORY } from "../../../src/lab/directories.ts";
 import { composeUnavailable } from "../../../src/lab/docker-clis.ts";
 import { missingProgram } from "../../../src/lab/images.ts";
 import { Lab } from "../../../src/lab/lab.ts";
-import { NODE } from "../../../src/lab/node-command.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
 import { DAY_MS, TestAuthority } from "../../../src/manager/acme/testing/test-authority.ts";
@@ -18,11 +15,11 @@ import { unharmed } from "../../support/load.ts";
 import { prepareCIKey } from "../../support/manual/ci-key.ts";
 import { Guide, type GuideOptions } from "../../support/manual/guide.ts";
 import { startIssuer } from "../../support/pebble.ts";
+import { NO_RESTIC, startRepository } from "../../support/snapshots.ts";
 import { Swarm, weft } from "../../support/swarm.ts";
 
 /** A run at the page's time would disturb the test. */
 const HOUR = (new Date().getUTCHours() + 12) % 24;
-const PORT = 8000;
 const WAIT = { timeoutMs: 300_000 };
 const ROWS = "SELECT count(*), md5(string_agg(name, '' ORDER BY name)) FROM users";
 const directory = "/run/shop";
@@ -32,6 +29,7 @@ const skip =
   (await labUnavailable()) ??
   missingProgram("postgres") ??
   composeUnavailable() ??
+  NO_RESTIC ??
   (missing && `${missing} is missing: run 'scripts/setup.sh slow'`) ??
   false;
 
@@ -39,11 +37,12 @@ const skip =
 describe("the manual", { skip }, () => {
   let swarm: Swarm;
   let withIssuer: GuideOptions;
-  let backup: Guide;
+  let repository: Record<string, string>;
+  let snapshot: Record<string, string>;
   let rows: string;
 
-  const sql = (text: string, database = "postgres") =>
-    swarm.docker("exec", "shop_db", "psql", "-U", "postgres", "-d", database, "-Atc", text);
+  const sql = (text: string) =>
+    swarm.docker("exec", "shop_db", "psql", "-U", "postgres", "-Atc", text);
   /** Runs a script in the application's volume, whose image has no shell. */
   async function inUploads(script: string): Promise<string> {
     const [app] = await swarm.converged("shop_app", WAIT.timeoutMs);
@@ -52,16 +51,6 @@ describe("the manual", { skip }, () => {
     return (
       await app.host.engineOk([...run, "postgres", "sh", "-ec", `cd /uploads; ${script}`], WAIT)
     ).trim();
-  }
-  async function lastSuccess(): Promise<number> {
-    const curl = "curl -sS --unix-socket /run/weft.sock http://weft/metrics";
-    const page = await swarm.manager.execOk(curl.split(" "));
-    return Number(/^weft_job_last_success\w+\{service="shop_backup"\} (.+)$/m.exec(page)?.[1]);
-  }
-  async function backUp(): Promise<void> {
-    const earlier = await lastSuccess();
-    await swarm.docker("service", "update", "--detach", "--force", "shop_backup");
-    await until(async () => (await lastSuccess()) > earlier, { what: "a backup", ...WAIT });
   }
   async function restore(chapter: Guide): Promise<void> {
     await chapter.finish();
@@ -184,58 +173,34 @@ describe("the manual", { skip }, () => {
     assert.equal(await swarm.docker("exec", "editor", "ls", "/notes"), "first");
   });
 
-  it("sets up a backup that fails without rows, and without files", async () => {
-    const server = await swarm
-      .client()
-      .spawn([...NODE, join(REPOSITORY, "test/support/restic-server.ts"), `${PORT}`]);
-    await until(() => server.output().includes("listening"), { what: "the repository", ...WAIT });
-    backup = new Guide(
-      "guides/database-backups.md#set-it-up,run-the-first-backup,back-up-every-night",
-      swarm.lab,
-      {
-        directory,
-        replace: {
-          "https://USER:PASSWORD@backup.example.com": `http://${swarm.client().ip}:${PORT}`,
-          "0 3 * * *": `0 ${HOUR} * * *`,
-          // The lab's image has restic.
-          "RUN apt-get": "#",
-        },
-      },
-    );
-    await backup.run("Set it up");
-    const refuses = async (text: string) => {
-      const { code, stdout } = await weft(swarm.manager, "run", "shop_restic", "sh", "/backup.sh");
-      assert.deepEqual([code, stdout], [1, `${text}\n`]);
-    };
-    await sql("DELETE FROM users");
-    await refuses("the database is empty");
+  it("takes a snapshot, and gets deleted rows back", async () => {
+    const { address } = await startRepository(swarm.client());
+    repository = { "https://backup.example.com/": `http://${address}/` };
     await sql("INSERT INTO users SELECT md5(random()::text) FROM generate_series(1, 1000)");
-    await refuses("/uploads is empty");
-  });
-
-  it("backs up the volume on its node", async () => {
     await inUploads("echo picture > a.png");
     rows = await sql(ROWS);
-    assert.match(rows, /^1000\|/);
-    await backup.finish();
-    await backUp();
+    await new Guide("guides/database-backups.md#turn-on-snapshots", swarm.lab, {
+      directory,
+      replace: { ...repository, "--password-file": `--schedule '0 ${HOUR} * * *' --password-file` },
+    }).finish();
+    const { stdout } = await weft(swarm.manager, "snapshot", "ls");
+    snapshot = { "4f2a91c7": /^[0-9a-f]{8}/m.exec(stdout)?.[0] ?? "" };
+    await sql("DELETE FROM users");
+    await restore(
+      new Guide("guides/database-backups.md#restore", swarm.lab, { directory, replace: snapshot }),
+    );
   });
 
-  it("gets deleted rows back from the snapshot before the latest, and keeps the newer rows", async () => {
-    const look = async () =>
-      /snapshot (\w+) saved/.exec(await swarm.docker("service", "logs", "--raw", "shop_backup"));
-    const [, snapshot = ""] = await until(look, { what: "the snapshot's ID", ...WAIT });
-    await sql("DELETE FROM users WHERE name > (SELECT min(name) FROM users)");
-    await backUp();
-    const replace = { "4f2a91c7": snapshot };
-    await new Guide("guides/database-backups.md#get-deleted-rows-back", swarm.lab, {
+  it("reads a snapshot without Weft", async () => {
+    const replace = { ...repository, ...snapshot };
+    await new Guide("guides/database-backups.md#without-weft", swarm.lab, {
       directory,
       replace,
     }).finish();
-    assert.equal(await sql(ROWS), rows);
-    const replaced = await sql("SELECT datname FROM pg_database WHERE datname LIKE 'replaced_%'");
-    assert.match(await sql(ROWS, replaced), /^1\|/);
-    await backUp();
+    assert.equal(
+      readFileSync(swarm.client().path(`${directory}/uploads/a.png`), "utf8"),
+      "picture\n",
+    );
   });
 
   it("deploys a built image", () => new Guide("guides/images.md", swarm.lab).finish());
@@ -260,16 +225,15 @@ describe("the manual", { skip }, () => {
     }).finish());
 
   // These chapters come last, because a reader keeps all three hosts.
-  it("restores rows and files after the loss of their node, and continues the backups", async () => {
+  it("restores rows and files after the loss of their node", async () => {
     await swarm.host(3).crash();
     await until(async () => (await swarm.node("n3")).Status.State === "down", {
       what: "n3 to be down",
       ...WAIT,
     });
     await restore(
-      new Guide("guides/database-backups.md#after-the-loss-of-a-node", swarm.lab, { directory }),
+      new Guide("guides/database-backups.md#restore", swarm.lab, { directory, replace: snapshot }),
     );
-    await backUp();
   });
 
   it("restores rows and files after the loss of the cluster", async () => {
@@ -284,9 +248,11 @@ describe("the manual", { skip }, () => {
     for (const name of await ids("volume", "ls", "-q"))
       await manager.engineOk(["volume", "rm", name]);
     await swarm.docker("swarm", "init", "--advertise-addr", manager.ip);
+    const both = { ...repository, ...snapshot };
     await restore(
       new Guide("guides/database-backups.md#after-the-loss-of-the-cluster", swarm.lab, {
         directory,
+        replace: both,
       }),
     );
   });

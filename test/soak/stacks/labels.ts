@@ -59,6 +59,7 @@ const CONTAINER: Table<App> = {
 const DATABASE: Table<void> = {
   // With `leave`, a drain leaves the rows behind. operator/drain-round.ts tries both policies.
   "weft.volumes": () => "stay",
+  "weft.snapshot": (random) => maybe(random, "pause", "off"),
   "weft.failover.after": (random) => maybe(random, "2m", "never"),
   "weft.drain.timeout": (random) => maybe(random, "0", "2s"),
   "weft.drain.idle": (random) => maybe(random, "answered", "none"),

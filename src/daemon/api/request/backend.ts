@@ -5,6 +5,7 @@ import type { Duplex } from "node:stream";
 import type { MetricFamily } from "../../../base/metrics/metrics.ts";
 import type { RootChange, RotationPlan } from "../../../manager/ca/root-rotation.ts";
 import type { OneOffs } from "../../../manager/one-offs/one-offs.ts";
+import type { Snapshots } from "../../../manager/snapshots/snapshots.ts";
 import type { Store } from "../../../manager/store/store.ts";
 import type { ManagerWarning } from "../../../shared/cluster/nodes/manager-warning.ts";
 import type {
@@ -134,6 +135,8 @@ export interface ManagerBackend {
   ): AsyncIterable<readonly TaskLogMessage[]>;
   /** The tasks of `weft run`. */
   readonly oneOffs: () => OneOffs;
+  /** The leader's way to the repository of `weft snapshot`, and to the nodes' files. */
+  readonly snapshots: () => Pick<Snapshots, "jobFor">;
   /** Rejects if this host has no plugin of this name that provides secrets. */
   checkSecretDriver(name: string): Promise<void>;
   /** Networks that this host has routes to at the moment. */

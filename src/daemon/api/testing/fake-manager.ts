@@ -152,6 +152,9 @@ export class FakeBackend implements NodeBackend {
       oneOffs: () => {
         throw new NotImplementedError("this fake runs no tasks");
       },
+      snapshots: () => {
+        throw new NotImplementedError("this fake has no repository");
+      },
       hostRoutes: () => [],
       surveyUsage: async () => new Map(),
       surveyMesh: async () => ({ mesh: this.mesh, kernels: new Map() }),

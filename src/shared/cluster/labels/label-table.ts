@@ -90,6 +90,15 @@ export const LABELS = {
     example: "stay",
     help: "if the node with a task's local volumes cannot take it: stay waits for that node, leave starts the task elsewhere without its data",
   }),
+  snapshot: label({
+    name: "weft.snapshot",
+    place: "service",
+    ...oneOf("pause", "live", "off"),
+    default: undefined,
+    defaultText: "a pause of at most 10 s",
+    example: "live",
+    help: "how `weft snapshot` copies its volumes: pause accepts a pause of any length, live copies without one, off leaves them out",
+  }),
   canary: label({
     name: "weft.update.canary",
     place: "service",

@@ -3399,6 +3399,8 @@ export type AskRelay = Message<"weft.v1.AskRelay"> & {
   relayId: string;
 
   /**
+   * Empty for the files of the node's volumes. See volume-files.ts.
+   *
    * @generated from field: string task_id = 2;
    */
   taskId: string;

@@ -5,6 +5,10 @@ import { type TestContext, test } from "node:test";
 import { metricsPage } from "../../../../src/base/metrics/metrics.ts";
 import type { Random } from "../../../../src/base/random.ts";
 import { DAY_MS, TestAuthority } from "../../../../src/manager/acme/testing/test-authority.ts";
+import {
+  putSnapshotResults,
+  putSnapshotSettings,
+} from "../../../../src/manager/store/records/snapshot-records.ts";
 import { NodeGossip } from "../../../../src/node/agent/gossip/node-gossip.ts";
 import { EndpointBook } from "../../../../src/node/gossip/endpoint-book.ts";
 import { DOCUMENTED, MetricProofs, OF_REAL_HOSTS } from "../../../support/metric-proofs.ts";
@@ -66,6 +70,7 @@ test("every metric moves, and docs/reference/metrics.md has each with its labels
       schedule,
       scaling,
       divergedVolume,
+      snapshots,
       fillingDisk,
       lostNode,
       severalManagers,
@@ -259,6 +264,23 @@ async function divergedVolume({ cluster, random, proofs, nodes: [n1] }: Stage) {
   });
   await setAvailability(cluster, random, home, "active");
   await cluster.ask(n1, "DELETE", "/services/files1");
+}
+
+/** The simulation has no restic, so this writes the records of an earlier snapshot and of a failed check. */
+async function snapshots({ cluster, proofs, nodes: [n1] }: Stage) {
+  const { daemon, weft } = n1;
+  const { store } = weft?.manager() ?? assert.fail();
+  const write = () =>
+    store.update((tx) => {
+      const access = { repository: "/backups", password: "a", variables: {} };
+      putSnapshotSettings(tx, { ...access, schedule: "@yearly", sinceMs: Date.now(), requests: 0 });
+      putSnapshotResults(tx, { completeAtMs: 5_000, upkeepError: "a pack is damaged" });
+    });
+  await proofs.after(() => daemon?.call(write), n1, {
+    weft_snapshot_problems: 1,
+    weft_snapshot_last_success_timestamp_seconds: 5,
+  });
+  await cluster.ask(n1, "POST", "/weft/snapshots/disable");
 }
 
 async function fillingDisk({ proofs, nodes: [n1, n2] }: Stage) {

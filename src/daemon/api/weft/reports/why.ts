@@ -12,6 +12,7 @@ import {
 } from "../../../../manager/causes/nodes/silence-remarks.ts";
 import { scalingLines } from "../../../../manager/causes/services/scale-causes.ts";
 import { rollbackOf } from "../../../../manager/causes/services/update-causes.ts";
+import { snapshotCauses } from "../../../../manager/causes/snapshot-causes.ts";
 import { exposureOf } from "../../../../manager/causes/traffic/encryption-causes.ts";
 import { subnetRemarks } from "../../../../manager/causes/traffic/subnet-causes.ts";
 import { namesOf, nodeName, slotName, someOf } from "../../../../manager/causes/words.ts";
@@ -33,8 +34,10 @@ export function getWhy({ context, query }: ApiCall): Answer {
   // Every command prints the warning about an outdated state.
   const own = warnings.filter(({ problem }) => problem !== outdated?.warning.problem);
   if (diskProblem) own.push({ problem: diskProblem, fix: "" });
+  const ofSnapshots = snapshotCauses(snapshot, nowMs);
   const causesOf = (node: Node) => [
     ...nodeCauses(node),
+    ...ofSnapshots.filter(({ nodeIDs }) => nodeIDs.includes(node.id)),
     ...(node.id === nodeID ? own.map((warning) => managerCause(node, warning)) : []),
   ];
   const exposure = isCluster ? exposureOf(snapshot) : undefined;

@@ -1,0 +1,73 @@
+/** The answers of `/weft/snapshots`. Times are in RFC 3339. */
+import type { Treatment } from "../../../../manager/snapshots/inventory.ts";
+
+export interface SnapshotStatusAnswer {
+  /** Without its password. Absent while snapshots are disabled. */
+  readonly Repository?: string;
+  readonly Schedule?: string;
+  readonly Next?: string;
+  /** The number of volumes that a snapshot takes. */
+  readonly Volumes: number;
+  readonly Last?: SnapshotRunAnswer;
+  readonly Restores: readonly RestoreAnswer[];
+}
+
+export interface SnapshotRunAnswer {
+  readonly ID: string;
+  /** It has begun after the request with this number. */
+  readonly Request: number;
+  readonly Volumes: number;
+  readonly Bytes: number;
+  /** The longest pause. */
+  readonly PauseMs: number;
+  /** Empty if it is complete. */
+  readonly Problems: readonly string[];
+}
+
+export interface RestoreAnswer {
+  readonly ID: string;
+  readonly State: "running" | "failed" | "done";
+  /** Its step, or its error. */
+  readonly Message: string;
+  /** Whether its services stay stopped after a failure. */
+  readonly IsHalfWritten: boolean;
+  /** The snapshots with the files that it replaces. */
+  readonly SavedAs: readonly string[];
+}
+
+export interface SnapshotsEnabledAnswer extends SnapshotStatusAnswer {
+  readonly IsNew: boolean;
+  readonly Copies: readonly {
+    readonly Volume: string;
+    readonly Node: string;
+    readonly Treatment: Treatment;
+    /** Absent if the node has not measured it. */
+    readonly Bytes?: number;
+  }[];
+  readonly Warnings: readonly string[];
+}
+
+export interface SnapshotListAnswer {
+  /** This cluster's ID. */
+  readonly Cluster: string;
+  /** The oldest comes first. */
+  readonly Snapshots: readonly {
+    readonly ID: string;
+    readonly Time: string;
+    readonly Cluster: string;
+    readonly Bytes: number;
+    readonly Volumes: readonly string[];
+    /** Volumes, and "cluster state". */
+    readonly Missing: readonly string[];
+    /** It has the files that a restore has replaced. */
+    readonly IsBeforeRestore: boolean;
+  }[];
+}
+
+export interface RestorePlanAnswer {
+  /** The snapshot's time. */
+  readonly Time: string;
+  readonly Plan: readonly string[];
+  /** Present if the restore has begun, with this request or an earlier one. */
+  readonly ID?: string;
+}
