@@ -240,7 +240,7 @@ describe("tasks that end", () => {
     assert.partialDeepStrictEqual(await examine(web({ task, ports: [makePort()] }), done), {
       condition: "failing",
       problems: [
-        "the server has exited with status 0, and is not restarted (--restart-condition on-failure)",
+        "the program exits with status 0, and is not restarted (--restart-condition on-failure)",
       ],
     });
   });

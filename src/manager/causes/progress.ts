@@ -4,15 +4,14 @@ import { command } from "../../base/text/shell-command.ts";
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { isJob, isTerminal, isUnderWay, type Task } from "../../shared/cluster/objects.ts";
 import { isBetweenRuns } from "../orchestrator/jobs/scheduled-runs.ts";
-import { hasFailed, isPeriodic } from "../orchestrator/slots/restart-counts.ts";
 import { isEndedByPolicy, shouldRestart } from "../orchestrator/slots/restart-policy.ts";
 import { isCanary, type Slot } from "../orchestrator/slots/slots.ts";
+import { endOf, hasFailed, isPeriodic } from "../orchestrator/slots/task-end.ts";
 import { restoreHolding } from "../store/records/snapshot-records.ts";
 import type { Condition, Severity } from "./cause.ts";
 import { runsText } from "./services/schedule-causes.ts";
 import { isMeantForNoNode, type Subject } from "./subject.ts";
 import { copyProgress } from "./tasks/image-copies.ts";
-import { isEndedRun } from "./tasks/task-failure.ts";
 import { counted } from "./words.ts";
 
 /** Slots of a job's present iteration. Failed ones are not tried again. */
@@ -110,5 +109,5 @@ function isResting({ tasks, wanted }: Slot): boolean {
   if (desiredState === "ready" && isAfterSuccess && isPeriodic(spec)) return true;
   const recent = tasks.slice(notes?.origin === "restart" ? -2 : -1);
   const ended = recent.findLast(({ status }) => isTerminal(status.state));
-  return ended !== undefined && isEndedRun(ended) && shouldRestart(ended);
+  return ended !== undefined && endOf(ended) === "exit" && shouldRestart(ended);
 }

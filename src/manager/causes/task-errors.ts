@@ -5,7 +5,7 @@ import { shortList } from "../../base/text/short-list.ts";
 import { shownPresenceOf } from "../../shared/cluster/nodes/node-state.ts";
 import type { Service, Task } from "../../shared/cluster/objects.ts";
 import { isInPhase } from "../../shared/cluster/tasks/task-lifecycle.ts";
-import { hasFailed } from "../orchestrator/slots/restart-counts.ts";
+import { hasFailed } from "../orchestrator/slots/task-end.ts";
 import type { Snapshot } from "../store/store.ts";
 import type { Cause } from "./cause.ts";
 import { diagnoser } from "./diagnosis.ts";

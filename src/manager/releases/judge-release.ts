@@ -5,7 +5,7 @@ import { keepsData } from "../../shared/cluster/tasks/failover.ts";
 import { isHealthy, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { rollbackOf } from "../causes/services/update-causes.ts";
 import { isDatabase } from "../orchestrator/placement/databases.ts";
-import { hasFailed } from "../orchestrator/slots/restart-counts.ts";
+import { hasFailed } from "../orchestrator/slots/task-end.ts";
 import { isOfLatestSpec, unmetDependencies } from "../orchestrator/start-order/dependencies.ts";
 import type { Failure, Release, ServiceChange, WayBack } from "../store/records/releases.ts";
 import type { Snapshot } from "../store/store.ts";

@@ -2,11 +2,12 @@
 
 import { defined } from "../../../base/data/defined.ts";
 import { isTerminal, type Task } from "../../../shared/cluster/objects.ts";
+import { endOf } from "../../orchestrator/slots/task-end.ts";
 import { type Cause, type CauseKind, cause } from "../cause.ts";
 import { joinAdvice } from "../commands.ts";
 import { isHarmful } from "../judgement.ts";
 import { concerning, nodeOf, type Subject } from "../subject.ts";
-import { isEndedRun, logOf } from "../tasks/task-failure.ts";
+import { logOf } from "../tasks/task-failure.ts";
 import { nodeName } from "../words.ts";
 import { fileReason } from "./file-reasons.ts";
 import { refusedCheckReason } from "./localhost-reason.ts";
@@ -58,7 +59,7 @@ export function withReasons(subject: Subject, failures: readonly Cause[]): reado
     const isConfirmed = group.some((one) => !one.reason.isFromSettings);
     const isFailing = tasks.some(({ id }) => failureOf.get(id)?.severity === "failing");
     const isSeen = group.some(
-      (one) => !one.reason.isFromSettings && isHarmful(one.reason) && !isEndedRun(one.task),
+      (one) => !one.reason.isFromSettings && isHarmful(one.reason) && endOf(one.task) !== "exit",
     );
     const harm = isSeen ? undefined : (reason.harm ?? "possible");
     const output =

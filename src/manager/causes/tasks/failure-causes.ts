@@ -8,17 +8,22 @@ import { canaryWaitOf } from "../../../shared/cluster/services/canary.ts";
 import { isOneShot } from "../../../shared/cluster/services/one-shot.ts";
 import { isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { dueMsOf, failuresBefore, hasFailed } from "../../orchestrator/slots/restart-counts.ts";
+import {
+  dueMsOf,
+  isBetweenCrashes,
+  restartsOfTask,
+} from "../../orchestrator/slots/restart-counts.ts";
 import { isEndedByPolicy } from "../../orchestrator/slots/restart-policy.ts";
 import { isCanary, type Slot } from "../../orchestrator/slots/slots.ts";
+import { endOf, hasFailed } from "../../orchestrator/slots/task-end.ts";
 import { type Cause, cause } from "../cause.ts";
 import { isHarmful } from "../judgement.ts";
 import { concerning, merged, nodeOf, type Subject } from "../subject.ts";
 import { isHopeless } from "./start-fixes.ts";
-import { type Failure, failedCheck, failureOf, isEndedRun, outOfMemory } from "./task-failure.ts";
+import { type Failure, failedCheck, failureOf, outOfMemory } from "./task-failure.ts";
 
-/** A series of failures is over when a task has lived this long, and twice as long as the last one that failed. */
-const RECOVERY_MS_MIN = 30_000;
+/** The remark on a worker's exit ends this long after its restart. */
+const EXIT_REMARK_MS = 30_000;
 
 /** Many programs fail their first health checks. That counts only after this time. */
 const WARM_UP_MS_MIN = 15_000;
@@ -61,38 +66,32 @@ function failingSlot(subject: Subject, slot: Slot): FailingSlot | undefined {
   const { service, nowMs } = subject;
   const last = lastTaskOf(subject, slot);
   if (last === undefined) return undefined;
-  const { inRow = 0, lastLifeMs = 0 } = last.orchestration?.failures ?? {};
+  const { inRow = 0 } = last.orchestration?.failures ?? {};
   const isFinal = isEndedByPolicy(slot, service);
   if (hasFailed(last)) {
     return { failure: failureOf(last), inRow: inRow + 1, isFinal, tasks: [last] };
   }
-  if (last.status.state === "complete") {
-    const isDead =
-      isFinal && last.spec.restartPolicy?.condition === "on-failure" && !isOneShot(last);
-    return isDead ? { failure: ENDED_SERVER, inRow: 1, isFinal, tasks: [last] } : undefined;
-  }
+  const exited = recentExitIn(slot, last, nowMs);
+  if (exited) return { failure: failureOf(exited), inRow: 1, isFinal, tasks: [exited] };
+  if (last.status.state === "complete") return undefined;
   if (isFinal) return { failure: STOPPED, inRow: 1, isFinal, tasks: [last] };
-  const hasRecovered =
-    last.status.state === "running" &&
-    (failuresBefore(last, nowMs) === 0 ||
-      nowMs - dueMsOf(last) > Math.max(RECOVERY_MS_MIN, 2 * lastLifeMs));
-  if (inRow === 0 || hasRecovered || isTerminal(last.status.state)) return undefined;
+  if (!isBetweenCrashes(last, nowMs) || isTerminal(last.status.state)) return undefined;
   const failed = slot.tasks.findLast(hasFailed);
   return failed === undefined
     ? { failure: FORGOTTEN, inRow, isFinal, tasks: [last] }
     : { failure: failureOf(failed), inRow, isFinal, tasks: [failed, last] };
 }
 
+/** The task with which a worker has just exited with 0. It gets a remark, because a server that detaches itself looks the same. */
+function recentExitIn({ tasks }: Slot, last: Task, nowMs: number): Task | undefined {
+  const isRecent = restartsOfTask(last) > 0 && nowMs - dueMsOf(last) < EXIT_REMARK_MS;
+  const ended = isRecent && !isTerminal(last.status.state) ? tasks[tasks.indexOf(last) - 1] : last;
+  return ended && endOf(ended) === "exit" && !isOneShot(ended) ? ended : undefined;
+}
+
 const STOPPED: Failure = {
   kind: "crash",
   problem: "the task was stopped with its Engine or host, by docker restart, or by a drain",
-  fix: "With --restart-condition any, such a task starts again by itself.",
-};
-
-/** For a task with `on-failure` and a port, a host name or a health check. */
-const ENDED_SERVER: Failure = {
-  kind: "crash",
-  problem: "the server has exited with status 0",
   fix: "With --restart-condition any, such a task starts again by itself.",
 };
 
@@ -109,7 +108,7 @@ function causeOf(subject: Subject, group: readonly FailingSlot[]): Cause {
   const { spec } = subject.service;
   const again = `Once the cause is gone, ${isJob(spec) ? "run the job" : "start it"} again with ${command("docker", "service", "update", "--force", spec.name)}.`;
   const hasStarted = failure.kind !== "cannot-start";
-  const isRoutine = !isFinal && isEndedRun(worst.tasks[0]);
+  const isRoutine = endOf(worst.tasks[0]) === "exit";
   const isPassing = hasStarted && inRow === 1 && !isFinal && subject.running.length > 0;
   const isLasting =
     inRow >= HOPELESS_STARTS && subject.running.length === 0 && isHopeless(worst.tasks[0]);

@@ -52,13 +52,6 @@ export function failureOf(task: Task): Failure {
   };
 }
 
-/** Whether a worker has exited with status 0, as many do after some time or work. A server's clients would suffer from that. */
-export function isEndedRun(task: Task): boolean {
-  const { state, findings } = task.status;
-  const isClean = findings?.outOfMemory === undefined && findings?.failedCheck === undefined;
-  return state === "complete" && isClean && targetPortsOf(task).length === 0;
-}
-
 export function logOf(task: Task): Cause["output"] {
   const lines = task.status.findings?.logLines;
   return lines && { of: `log of ${slotName(task)}`, lines };

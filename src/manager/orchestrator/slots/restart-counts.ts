@@ -1,15 +1,15 @@
 /** Counts of restarts and failures. Each task carries those of its slot, so they outlive the task history. */
 
 import { defined } from "../../../base/data/defined.ts";
-import { millisecondsOf } from "../../../base/text/duration.ts";
-import type { Orchestration, Task, TaskSpec } from "../../../shared/cluster/objects.ts";
+import type { Orchestration, Task } from "../../../shared/cluster/objects.ts";
 import { slotsOf } from "./slots.ts";
+import { hasFailed } from "./task-end.ts";
 
 /** A task that lives this long ends a series of failures. */
 const SERIES_END_MS = 10 * 60_000;
 
-/** A program that exits with 0 and has such a restart delay is meant to run periodically. */
-const PERIOD_MS_MIN = 60_000;
+/** A task has recovered from the failures before it when it has lived this long, and twice as long as the last one. */
+const RECOVERY_MS_MIN = 30_000;
 
 type Counts = Pick<Orchestration, "restartCount" | "failures" | "restarts">;
 
@@ -21,18 +21,6 @@ export function restartsOfTask({ orchestration }: Task): number {
 /** The sum over the slots of one service. It falls when the service is updated or shrinks. */
 export function restartsOfService(tasks: readonly Task[]): number {
   return slotsOf(tasks).reduce((sum, slot) => sum + restartsOfTask(slot.tasks.at(-1) as Task), 0);
-}
-
-/** Whether an ended task should have continued. Interrupted tasks did not fail. */
-export function hasFailed({ status, spec, jobIteration }: Task): boolean {
-  if (status.interrupted === true) return false;
-  if (status.state !== "complete") return status.state === "failed" || status.state === "rejected";
-  const { condition = "any" } = spec.restartPolicy ?? {};
-  return jobIteration === undefined && condition === "any" && !isPeriodic(spec);
-}
-
-export function isPeriodic({ restartPolicy }: TaskSpec): boolean {
-  return millisecondsOf(restartPolicy?.delay ?? 0) >= PERIOD_MS_MIN;
 }
 
 /** When the task was to start, by the managers' clock. */
@@ -60,6 +48,15 @@ export function countsAfter(task: Task, successor: Task, nowMs: number): Counts 
 export function failuresBefore(task: Task, nowMs: number): number {
   const { failures } = task.orchestration ?? {};
   return failures !== undefined && nowMs - dueMsOf(task) < SERIES_END_MS ? failures.inRow : 0;
+}
+
+/** Whether the task follows a failure, and has not lived long enough to show that it will not fail too. */
+export function isBetweenCrashes(task: Task, nowMs: number): boolean {
+  const { failures } = task.orchestration ?? {};
+  if (failures === undefined) return false;
+  if (task.status.state !== "running") return true;
+  const recoveryMs = Math.max(RECOVERY_MS_MIN, 2 * failures.lastLifeMs);
+  return failuresBefore(task, nowMs) > 0 && nowMs - dueMsOf(task) <= recoveryMs;
 }
 
 /** Removes the recorded attempts, so that a returned node may start the task again. */

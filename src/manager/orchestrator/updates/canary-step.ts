@@ -24,9 +24,9 @@ import {
   type SlotOrNode,
 } from "../service-context.ts";
 import { newTask, restarted } from "../slots/new-tasks.ts";
-import { hasFailed } from "../slots/restart-counts.ts";
 import { isRestartDelayOver, shouldRestart } from "../slots/restart-policy.ts";
 import { byAge, changedTasks, isCanary, type Slot, slotsOf, stopped } from "../slots/slots.ts";
+import { hasFailed } from "../slots/task-end.ts";
 import { isOverdue, portsToAwait } from "./awaited-ports.ts";
 import { proofOf } from "./proof.ts";
 import { afterFailure, begun, pausedFor, resumed } from "./update-status.ts";

@@ -17,8 +17,9 @@ import {
   type ServiceContext,
   type SlotOrNode,
 } from "../service-context.ts";
-import { failuresBefore, hasFailed } from "../slots/restart-counts.ts";
+import { failuresBefore } from "../slots/restart-counts.ts";
 import { byAge } from "../slots/slots.ts";
+import { hasFailed } from "../slots/task-end.ts";
 import { needsSpareNodes } from "./pace.ts";
 import { isSteady } from "./proof.ts";
 

@@ -15,14 +15,15 @@ import {
 } from "../../../shared/cluster/objects.ts";
 import { isOneShot } from "../../../shared/cluster/services/one-shot.ts";
 import { DEFAULT_MONITOR_MS } from "../../../shared/cluster/services/service-defaults.ts";
-import { configOf } from "../../../shared/cluster/services/update-config.ts";
+import { configOf, releaseDefaultsOf } from "../../../shared/cluster/services/update-config.ts";
 import { isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
 import { isHealthy, isServing, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { isDirty, type ServiceContext } from "../service-context.ts";
-import { dueMsOf, failuresBefore, isPeriodic } from "../slots/restart-counts.ts";
-import { isEndedByPolicy, shouldRestart } from "../slots/restart-policy.ts";
+import { dueMsOf, failuresBefore } from "../slots/restart-counts.ts";
+import { isEndedByPolicy } from "../slots/restart-policy.ts";
 import { isCanary, isOnTrial, type Slot, slotsOf } from "../slots/slots.ts";
+import { endOf, isPeriodic } from "../slots/task-end.ts";
 import { lacksAwaitedPort } from "./awaited-ports.ts";
 import { isRefused } from "./missing-room.ts";
 
@@ -81,19 +82,20 @@ export function recordedProofOf(
 function outcomeOf(service: Service, task: Task): "passed" | "failed" | undefined {
   if (countedFailures(service).has(task.id)) return "failed";
   // An unhealthy task counts before its end, because its stop may take long.
-  const { state, unhealthy = false, interrupted = false } = task.status;
+  const { state, unhealthy = false } = task.status;
   if (!isTerminal(state) && !unhealthy) return undefined;
   const { runningAt, wasAway, awaitedPorts } = task.orchestration ?? {};
   // The task has ended with its host, at an unknown time.
   if (wasAway === true) return undefined;
   const lifeMs = runningAt === undefined ? 0 : Date.parse(task.updatedAt) - Date.parse(runningAt);
-  const isPeriodOver =
-    state === "complete" && isPeriodic(task.spec) && shouldRestart(task) && !isCanary(task);
-  if (isPeriodOver) return "passed";
+  const end = endOf(task);
+  // Docker's own updates take a worker's early exit for a failure, and a release does not.
+  const isInRelease = releaseDefaultsOf(service) !== undefined;
+  if ((end === "period" || (end === "exit" && isInRelease)) && !isCanary(task)) return "passed";
   // A task that has never listened proves nothing by a long life, so its successor is judged instead.
   if (lifeMs > monitorMsOf(service, task))
     return awaitedPorts?.lackingSince === undefined ? "passed" : undefined;
-  if (interrupted || state === "shutdown") return undefined;
+  if (end === "stop") return undefined;
   // A failure is counted before its task is replaced. Any other unwanted task has failed while it was stopped.
   return isWanted(task) || !countsFailures(service) ? "failed" : undefined;
 }

@@ -24,10 +24,10 @@ import {
   type SlotContext,
 } from "../service-context.ts";
 import { newTask } from "../slots/new-tasks.ts";
-import { hasFailed } from "../slots/restart-counts.ts";
 import { isEndedByPolicy, shouldRestart } from "../slots/restart-policy.ts";
 import type { SlotState } from "../slots/slot-state.ts";
 import { byAge, isStored, type Slot } from "../slots/slots.ts";
+import { hasFailed } from "../slots/task-end.ts";
 import { portsToAwait } from "./awaited-ports.ts";
 import { isRefused } from "./missing-room.ts";
 
