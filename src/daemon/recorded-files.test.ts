@@ -169,7 +169,13 @@ test("the releases of 0.9.0 are listed, and a rollback finds its build and its p
   const store = await openStore({ dataDir, clock: pacedClock, log: silentLogger });
   const releases = releaseAnswers(store.view(), "notes");
   await store.update((tx) => {
-    planRollback(tx, { stack: "notes", number: 1, user: "ada", now: "2027-02-01T00:00:00Z" });
+    planRollback(tx, {
+      stack: "notes",
+      number: 1,
+      isForced: false,
+      user: "ada",
+      now: "2027-02-01T00:00:00Z",
+    });
   });
   const view = store.view();
   await store.close();

@@ -27,11 +27,24 @@ const service = (
   Deploy,
   ...more,
 });
+const CRASH = {
+  Kind: "crash",
+  Severity: "failing",
+  Problem: "it exits",
+  Fix: "",
+  TaskIDs: [],
+  NodeIDs: [],
+  Ports: [],
+} as const;
 const GOOD = release(1, "good", { Runs: true });
 const STARTING: Second = [[release(2, "under way"), GOOD], [service("pending")]];
 
 /** Waits for release 2. The cluster has one state in each second, and keeps the last one. */
-async function wait(seconds: readonly Second[], Services: readonly PlannedService[] = []) {
+async function wait(
+  seconds: readonly Second[],
+  Services: readonly PlannedService[] = [],
+  limitMs = 60_000,
+) {
   let nowMs = 0;
   const ask = async (path: string) => {
     const second = seconds[Math.floor(nowMs / 1_000)] ?? seconds.at(-1) ?? assert.fail();
@@ -43,7 +56,7 @@ async function wait(seconds: readonly Second[], Services: readonly PlannedServic
   const outcome = await awaitRelease({
     stack: "shop",
     committed: { Release: 2, IsNew: true, Services, Refusals: [], Others: [], Warnings: [] },
-    limitMs: 60_000,
+    limitMs,
     ask,
     clock: { monotonic: () => nowMs, sleep: async (ms) => (nowMs += ms) },
     watch: () => {},
@@ -83,8 +96,41 @@ it("a failed release ends after its undo, and names what has stayed", async () =
   assert.deepEqual([status, nowMs], [1, 3_000]);
   assert.match(
     text,
-    /Release 2 has failed: .*\nThe services are back at release 1.\n +shop_db +stays: it is a database/,
+    /^Release 2 has failed: .*\n +shop_db +stays: a newer image .*\nThe other services are back at their earlier versions\.\n.*'weft rollback shop --force'\.$/,
   );
+});
+
+it("the report has the error of a service that the undo has removed", async () => {
+  const Causes = [{ Problem: "it exits", Fix: "", Output: { Of: "log", Lines: ["missing URL"] } }];
+  const Failure = { Service: "shop_new", TaskID: "t", IsUndone: true, Stayed: [], Causes };
+  const releases = [release(2, "failed", { Reason: "shop_new: it has failed", Failure }), GOOD];
+  const { text } = await wait([[releases, [service("done")]]]);
+  assert.match(
+    text,
+    /\| missing URL\n\nRelease 2 has failed: .*\nThe services are back at release 1\.$/,
+  );
+});
+
+it("the report does not say that the services are back while one still fails", async () => {
+  const Failure = { Service: "shop_web", IsUndone: true, Stayed: [] };
+  const releases = [release(2, "failed", { Failure }), GOOD];
+  const { text } = await wait([
+    [releases, [service("failed", { Rollback: "automatic", Causes: [CRASH] })]],
+  ]);
+  assert.match(text, /The earlier version fails too in shop_web\.$/);
+});
+
+it("a good release fails the command after a minute if another service keeps crashing", async () => {
+  const side = service("pending", { ID: "side", Name: "shop_side", Causes: [CRASH] });
+  const second: Second = [[release(2, "good")], [service("done"), side]];
+  const { status, reason, nowMs } = await wait(
+    [second],
+    [{ Name: "shop_side", Action: "keep" }],
+    600_000,
+  );
+  assert.deepEqual([status, nowMs], [1, 60_000]);
+  assert.match(reason, /^release 2 is good, but there is a problem in shop_side/);
+  assert.equal((await wait([second], [{ Name: "shop_side", Action: "left" }])).status, 0);
 });
 
 it("a slow release ends the wait, which names the way back", async () => {

@@ -1,16 +1,18 @@
 /** Waits for the result of one release, and reports it. `weft deploy` and `weft rollback` both end here. */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import { messageOf } from "../../base/errors.ts";
 import { plainText } from "../../base/text/plain-text.ts";
 import { command } from "../../base/text/shell-command.ts";
+import { shortList } from "../../base/text/short-list.ts";
 import type { WhyAnswer, WhyService } from "../../daemon/api/weft/reports/why-answer.ts";
 import type { ReleaseAnswer, StackAddress } from "../../daemon/api/weft/stacks/stack-answers.ts";
 import type { CommitAnswer } from "../../manager/releases/plan-answer.ts";
 import { addressLines } from "../deploy/address-text.ts";
-import { failureLines, progressLines } from "../deploy/deploy-text.ts";
+import { progressLines } from "../deploy/deploy-text.ts";
 import { ProgressView } from "../deploy/progress-view.ts";
 import { askDaemon } from "./ask-daemon.ts";
-import { askWithOutput } from "./reports/late-output.ts";
+import { failureReport, isReturning } from "./failure-text.ts";
 import { describeNamed, EXIT } from "./reports/why-text.ts";
 import { awaitVerdict, type Wait } from "./reports/why-wait.ts";
 
@@ -18,6 +20,8 @@ import { awaitVerdict, type Wait } from "./reports/why-wait.ts";
 const PAUSE_FACTOR = 4;
 const PAUSE_MS_MIN = 250;
 const PAUSE_MS_MAX = 1_000;
+/** A service that a good release has not written may crash while another one restarts. It gets this long to recover. */
+const RECOVERY_MS_MAX = 60_000;
 
 export interface ReleaseWait {
   readonly stack: string;
@@ -78,11 +82,16 @@ export async function awaitRelease(wait: ReleaseWait): Promise<Outcome> {
   const { own } = state;
   if (own === undefined || own.Result === "replaced") return replaced(wait, state);
   if (own.Result === "failed") return await failed(wait, endMs, own);
+  const recoveryEndMs = clock.monotonic() + RECOVERY_MS_MAX;
   const { answer, status, reason } = await awaitVerdict({
     ask: () => askWhy(wait),
     clock,
     limitMs: endMs - clock.monotonic(),
     report: () => {},
+    givesUp: (why) =>
+      own.Result === "good" && clock.monotonic() >= recoveryEndMs
+        ? otherProblems(committed, why)
+        : undefined,
     watch: (why, line) => wait.watch(linesOf(why, line)),
   });
   const report = { lines: describeNamed(answer), showsAddresses: status !== EXIT.unknown };
@@ -100,6 +109,15 @@ export async function awaitRelease(wait: ReleaseWait): Promise<Outcome> {
   return later.releases[0] === later.own ? { ...report, status, reason } : replaced(wait, later);
 }
 
+/** Undefined unless only services that the release has not written keep the command waiting, each with a problem. */
+function otherProblems({ Release, Services }: CommitAnswer, why: WhyAnswer): string | undefined {
+  const awaited = why.Services.filter(({ Deploy }) => Deploy === "pending");
+  const isOther = ({ Name, Causes }: WhyService) =>
+    Causes.length > 0 && Services.every((each) => each.Name !== Name || each.Action === "keep");
+  if (why.Outdated || awaited.length === 0 || !awaited.every(isOther)) return undefined;
+  return `release ${Release} is good, but there is a problem in ${shortList(awaited.map(({ Name }) => Name))}, which it has not changed`;
+}
+
 function isDecided({ own }: State): boolean {
   return own?.Result !== "under way" || own.Canary !== undefined;
 }
@@ -113,26 +131,11 @@ function replaced({ committed, stack }: ReleaseWait, { own, releases: [last] }: 
 
 /** Waits for the undo too, so that the old version serves when the command ends. */
 async function failed(wait: ReleaseWait, endMs: number, own: ReleaseAnswer): Promise<Outcome> {
-  const isReturning = ({ Rollback, Deploy }: WhyService) =>
-    Rollback !== undefined && Deploy === "pending";
-  const isOver = ({ why, releases }: State) =>
-    releases[0]?.Number !== own.Number || !why.Services.some(isReturning);
+  const isLast = ({ releases }: State) => releases[0]?.Number === own.Number;
+  const isOver = (state: State) => !isLast(state) || !state.why.Services.some(isReturning);
   const state = await awaitState(wait, endMs, isOver);
-  const isLast = state.releases[0]?.Number === own.Number;
-  const { Services, ...others } = await askWithOutput(() => askWhy(wait), wait.clock).catch(
-    () => state.why,
-  );
-  // The other services would only repeat that they were rolled back.
-  const isShown = ({ Name, Causes }: WhyService) =>
-    Name === own.Failure?.Service || Causes.some(({ Kind }) => Kind !== "rolled-back");
-  const report = isLast ? describeNamed({ ...others, Services: Services.filter(isShown) }) : [];
-  const running = state.releases.find(({ Runs }) => Runs);
-  const lines = failureLines(own, isLast ? { running, isOver: isOver(state) } : undefined);
-  return {
-    status: EXIT.wrong,
-    lines: [...report, ...(report.length > 0 ? [""] : []), ...lines],
-    reason: "the release has failed",
-  };
+  const lines = failureReport(own, isLast(state) ? { ...state, stack: wait.stack } : undefined);
+  return { status: EXIT.wrong, lines, reason: "the release has failed" };
 }
 
 /** Outlasts a restart of the daemon and an election. Rejects if no question has had an answer in time. */
@@ -169,13 +172,13 @@ async function askState(wait: ReleaseWait): Promise<State> {
   return { releases, own, why: releases.length === 0 ? NOTHING : await askWhy(wait) };
 }
 
-/** Leaves out the jobs and databases that a rollback has not written. */
+/** Leaves out the services that the files lack, and the finished work that a rollback does not repeat. */
 async function askWhy({ ask, stack, committed }: ReleaseWait): Promise<WhyAnswer> {
   const why = (await ask(`/weft/why?name=${encodeURIComponent(stack)}`)) as WhyAnswer;
-  const staying = committed.Services.filter(
-    ({ Action }) => Action === "job" || Action === "database",
+  const others = committed.Services.filter(
+    ({ Action }) => Action === "left" || Action === "inactive" || Action === "job",
   );
-  const isJudged = ({ Name }: WhyService) => staying.every((service) => service.Name !== Name);
+  const isJudged = ({ Name }: WhyService) => others.every((service) => service.Name !== Name);
   return { ...why, Services: why.Services.filter(isJudged) };
 }
 

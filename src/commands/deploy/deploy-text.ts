@@ -1,8 +1,8 @@
 /** The lines of `weft deploy` and `weft rollback`. Pure. */
+
 import { plainText } from "../../base/text/plain-text.ts";
-import { command } from "../../base/text/shell-command.ts";
 import type { WhyService } from "../../daemon/api/weft/reports/why-answer.ts";
-import type { FailureAnswer, ReleaseAnswer } from "../../daemon/api/weft/stacks/stack-answers.ts";
+import type { StayAnswer } from "../../daemon/api/weft/stacks/stack-answers.ts";
 import type {
   CommitAnswer,
   PlanAnswer,
@@ -28,32 +28,6 @@ export function releaseLine({ Release, IsNew }: CommitAnswer): string {
   return IsNew ? `Release ${Release}` : `Nothing has changed since release ${Release}.`;
 }
 
-const STAYS: Readonly<Record<FailureAnswer["Stayed"][number]["As"], string>> = {
-  database: "it is a database, and its present version may have converted its files",
-  job: "a job is neither repeated nor undone",
-  new: "it has no earlier version that has worked",
-  held: "weft.hold keeps it from starting until the next deploy",
-};
-
-/** `undo` is undefined if a later release has hidden what has become of this one. */
-export function failureLines(
-  { Number: number, Reason, Failure }: ReleaseAnswer,
-  undo: { readonly running: ReleaseAnswer | undefined; readonly isOver: boolean } | undefined,
-): readonly string[] {
-  const error = Failure?.Error === undefined ? "" : ` (${Failure.Error})`;
-  const first = plainText(`Release ${number} has failed: ${Reason}${error}.`);
-  if (Failure === undefined || undo === undefined) return [first];
-  const logs = `${command("weft", "logs", Failure.Service)} prints its output.`;
-  if (!Failure.IsUndone) return [first, `The release stays as it is. ${logs}`];
-  const target = undo.running ? `release ${undo.running.Number}` : "their earlier versions";
-  return [
-    first,
-    `The services ${undo.isOver ? "are back at" : "are returning to"} ${target}.`,
-    ...aligned(Failure.Stayed.map(({ Service, As }) => [Service, `stays: ${STAYS[As]}`])),
-    logs,
-  ];
-}
-
 /** The converter gives these settings other defaults than `docker stack deploy` does. */
 const CONVERTED_DEFAULTS = new Set(["restart_policy", "healthcheck"]);
 
@@ -65,6 +39,19 @@ export function conversionWarning(services: readonly PlannedService[]): string {
   Without a restart policy, a task that exits with 0 stays stopped. Templates in variables stay text. Health checks wait longer for a start.
   'docker stack deploy' restores the old meaning.
 `;
+}
+
+export function stayText({ As, Reason }: Omit<StayAnswer, "Service">): string {
+  switch (As) {
+    case "database":
+      return "stays: a newer image has run on its stored files, and may have converted them";
+    case "job":
+      return "stays: it has done its work, which is not repeated";
+    case "new":
+      return "stays: it has no earlier version that has worked";
+    case "refused":
+      return `stays: the cluster refuses its earlier version: ${Reason}`;
+  }
 }
 
 function actionText({ Action, Fields = [] }: PlannedService): string {
@@ -86,16 +73,18 @@ function actionText({ Action, Fields = [] }: PlannedService): string {
       return "stays, because its profile is not active";
     case "database":
     case "job":
-      return `stays: ${STAYS[Action]}`;
+      return stayText({ As: Action });
   }
 }
 
 export function progressLines(services: readonly WhyService[]): readonly string[] {
   return aligned(
-    services.map(({ Name, Summary, Causes: [cause], Deploy }) => [
-      Name,
-      `${Deploy === "pending" ? "waiting" : Deploy}: ${Summary}${cause === undefined ? "" : `; ${cause.Problem}`}`,
-    ]),
+    services.map(({ Name, Summary, Causes: [cause], Waits = [], Deploy }) => {
+      const output = cause?.Kind === "unhealthy" ? (cause.Output?.Lines ?? []) : [];
+      const problem = cause === undefined ? [] : [[cause.Problem, ...output].join(": ")];
+      const state = Deploy === "pending" ? "waiting" : Deploy;
+      return [Name, `${state}: ${[Summary, ...problem, ...Waits].join("; ")}`];
+    }),
   );
 }
 

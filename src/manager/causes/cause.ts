@@ -44,6 +44,7 @@ export type CauseKind =
   | "scaling"
   | "snapshot"
   | "update-paused"
+  | "recent-release"
   | "rolled-back";
 
 /** `failing`: clients or the service's work suffer. `warning`: they may, or they did a moment ago. */

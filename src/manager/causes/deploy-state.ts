@@ -40,6 +40,7 @@ export function deployStateOf(
   if (causes.some(({ kind }) => kind === "unplannable")) return "pending";
   // A deploy starts no run of a scheduled job, so a failed run must not fail the deploy that repairs it.
   if (jobStatus?.schedule !== undefined && !jobStatus.schedule.isForced) return "done";
+  if (jobStatus?.isSkipped) return "done";
   const isRejected = isUnfinished(updateStatus) || rollbackOf(service) === "automatic";
   if (isRejected && !isUnderWay(updateStatus)) return "failed";
   const state = stateOfTasks(subjectOf(snapshot, service, nowMs));

@@ -48,6 +48,8 @@ export function progressOf(subject: Subject): Progress {
   if (spec.mode.global !== undefined && isMeantForNoNode(subject)) {
     return { condition: "stopped", summary: "no node meets its constraints" };
   }
+  if (subject.service.jobStatus?.isSkipped)
+    return { condition: "complete", summary: "the stack has gone back, which repeats no job" };
   return isJob(spec) ? withRuns(subject, jobProgress(subject)) : serviceProgress(subject);
 }
 

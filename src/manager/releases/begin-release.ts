@@ -1,6 +1,9 @@
 /** Records a release in the transaction that has written its services. Pure except for that transaction. */
-import type { ServiceSpec } from "../../shared/cluster/objects.ts";
+
+import { present } from "../../base/data/defined.ts";
+import type { Service, ServiceSpec } from "../../shared/cluster/objects.ts";
 import { sameValue } from "../../shared/cluster/same-value.ts";
+import { isSameVersion } from "../../shared/cluster/services/same-version.ts";
 import { isCurrent, PAYLOAD_KINDS } from "../store/queries/payload-versions.ts";
 import {
   putRelease,
@@ -8,14 +11,16 @@ import {
   type ReleaseOrigin,
   releasesOf,
   type ServiceChange,
+  type Stay,
   type WayBack,
-  wayBackOf,
 } from "../store/records/releases.ts";
 import type { KeptSnapshot, Transaction } from "../store/store.ts";
-import { replacedState } from "./release-keeper.ts";
-import { isSameVersion, servicesOfStack } from "./running-release.ts";
+import { changedSettings } from "./changed-settings.ts";
+import { runningRelease, servicesOfStack } from "./running-release.ts";
 import { works } from "./service-failure.ts";
-import { mayHaveConverted, runsAtWrite } from "./staying.ts";
+import { runsAtWrite } from "./single-runs.ts";
+import { recordRuns } from "./stored-runs.ts";
+import { lastWorkedOf, unprovenAfter } from "./unproven.ts";
 
 export interface Written extends Pick<Release, "stack" | "choices"> {
   readonly origin: ReleaseOrigin;
@@ -25,8 +30,8 @@ export interface Written extends Pick<Release, "stack" | "choices"> {
   readonly names: readonly string[];
   /** The services that the deploy has written or removed. */
   readonly touched: ReadonlySet<string>;
-  /** The services that a rollback leaves as they are. They do not decide its result. */
-  readonly staying?: ReadonlySet<string>;
+  /** The services that a rollback has not given their earlier versions. */
+  readonly stayed?: readonly Stay[];
   /** False if the deploy has written nothing, or only runs its jobs again. */
   readonly changes: boolean;
   readonly now: string;
@@ -34,20 +39,48 @@ export interface Written extends Pick<Release, "stack" | "choices"> {
 
 /** Returns the release that the deploy waits for. That is the last one if the deploy only repeats it. */
 export function beginRelease(tx: Transaction, written: Written): Release {
-  const { stack, origin, choices, now } = written;
+  const { stack, origin, choices, earlier, stayed, now } = written;
   const services = servicesOfStack(tx, stack);
   const specs = written.names.flatMap((name) => services.get(name)?.spec ?? []);
   const last = releasesOf(tx, stack).at(-1);
   if (last !== undefined && !written.changes && repeats(last, specs, origin)) return last;
   const number = (last?.number ?? 0) + 1;
+  const unproven = last === undefined ? [] : unprovenAfter(earlier, last, Date.parse(now));
+  recordRuns(tx, stack, earlier);
   if (last === undefined) recordFirstState(tx, written);
-  else if (wayBackOf(last) !== undefined)
-    putRelease(tx, { ...last, state: replacedState(last, now, { release: number }) });
-  const inherited = last && last.state.kind !== "good" ? wayBackOf(last) : undefined;
-  const state = { kind: "under way", way: wayBack(tx, written, inherited) } as const;
-  const release = { ...origin, stack, number, createdAt: now, specs, choices, state };
+  else putRelease(tx, followed(last, number, written));
+  const way = wayBack(tx, written, unproven);
+  const others = unproven.filter(({ name }) => way.services.every((each) => each.name !== name));
+  const state = { kind: "under way", way, ...present({ stayed }) } as const;
+  const release = {
+    ...origin,
+    stack,
+    number,
+    createdAt: now,
+    specs,
+    choices,
+    state,
+    ...present({ unproven: others }),
+  };
   putRelease(tx, release);
   return release;
+}
+
+/** The record of a release that gets a successor. */
+function followed(
+  { unproven: _unproven, ...last }: Release,
+  number: number,
+  { earlier, now }: Written,
+): Release {
+  const { state } = last;
+  if (state.kind === "under way")
+    return { ...last, state: { kind: "replaced", at: now, by: { release: number } } };
+  if (state.kind !== "failed" || state.stayed.length > 0) return last;
+  const services = servicesOfStack(earlier, last.stack);
+  const hasRecovered =
+    runningRelease(earlier, last.stack)?.number === last.number &&
+    last.specs.every(({ name }) => works(earlier, services.get(name) as Service, Date.parse(now)));
+  return { ...last, state: { ...state, ...present({ hasRecovered }) } };
 }
 
 function repeats(last: Release, specs: readonly ServiceSpec[], { files }: ReleaseOrigin): boolean {
@@ -80,31 +113,26 @@ function recordFirstState(tx: Transaction, { stack, earlier, changes, now }: Wri
   });
 }
 
-/** A release that has not proven itself is no way back. Its successor takes over its way, and judges its services too. */
-function wayBack(tx: Transaction, written: Written, inherited: WayBack | undefined): WayBack {
-  const { stack, earlier, names, touched, staying, now } = written;
-  const [before, after] = [servicesOfStack(earlier, stack), servicesOfStack(tx, stack)];
-  const known = new Map(inherited?.services.map((change) => [change.name, change.before]));
-  const beforeOf = (name: string): ServiceChange["before"] | undefined => {
-    const [stored, handedOn] = [before.get(name), known.get(name)];
-    // The versions before a database's present one may not read its files any more.
-    if (stored && handedOn !== "nothing" && touched.has(name) && mayHaveConverted(earlier, stored))
-      return stored.spec;
-    if (handedOn !== undefined && handedOn !== "nothing") return handedOn;
-    if (stored === undefined) return before.size === 0 ? "nothing" : "absent";
-    const hasWorked = works(earlier, stored, Date.parse(now));
-    if (!touched.has(name)) return hasWorked ? undefined : "nothing";
-    if (handedOn === "nothing" && !hasWorked) return "nothing";
-    // The write has chosen the previous spec, and has skipped a version that never ran.
-    return (hasWorked ? undefined : after.get(name)?.previousSpec) ?? stored.spec;
-  };
-  const removed = [...touched, ...known.keys()].filter((name) => !after.has(name));
-  const services = [...new Set([...names, ...removed])]
-    .filter((name) => staying?.has(name) !== true)
-    .flatMap((name) => {
-      const spec = beforeOf(name);
-      return spec === undefined ? [] : { name, before: spec };
-    });
+/**
+ * Lists the services that decide the release's result. A write that only restarts a version which has worked adds none. A
+ * release without any change tries the versions again that have not worked yet.
+ */
+function wayBack(tx: Transaction, written: Written, unproven: readonly ServiceChange[]): WayBack {
+  const { stack, earlier, names, touched, changes, now } = written;
+  const [stored, after] = [servicesOfStack(earlier, stack), servicesOfStack(tx, stack)];
+  const retried = changes
+    ? []
+    : unproven.map(({ name }) => name).filter((name) => names.includes(name));
+  const services = [...new Set([...touched, ...retried])].flatMap((name): ServiceChange | [] => {
+    const [service, spec] = [stored.get(name), after.get(name)?.spec];
+    if (service === undefined) return { name, before: stored.size === 0 ? "nothing" : "absent" };
+    const before = lastWorkedOf(earlier, service, unproven, Date.parse(now));
+    // An undo brings back a removed service also if it has never worked.
+    if (spec === undefined)
+      return { name, before: typeof before === "object" ? before : service.spec };
+    const isRestart = typeof before === "object" && changedSettings(before, spec).length === 0;
+    return isRestart && !runsAtWrite(spec) ? [] : { name, before };
+  });
   const replaced = PAYLOAD_KINDS.flatMap((kind) =>
     tx
       .changesSince(kind, earlier)
@@ -112,5 +140,5 @@ function wayBack(tx: Transaction, written: Written, inherited: WayBack | undefin
         old && value && isCurrent(old) && !isCurrent(value) ? { kind, id: old.id } : [],
       ),
   );
-  return { services, payloads: [...replaced, ...(inherited?.payloads ?? [])] };
+  return { services, payloads: replaced };
 }

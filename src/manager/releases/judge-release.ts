@@ -1,17 +1,19 @@
-/** Judges a release that has no final result yet, from a snapshot. Pure. */
-import { isJob, type Service, type ServiceSpec, type Task } from "../../shared/cluster/objects.ts";
+/** Judges a release that is under way, from a snapshot. Pure. */
+
+import { type Service, type ServiceSpec, type Task } from "../../shared/cluster/objects.ts";
 import { canaryWaitOf } from "../../shared/cluster/services/canary.ts";
+import { isSameVersion } from "../../shared/cluster/services/same-version.ts";
 import { keepsData } from "../../shared/cluster/tasks/failover.ts";
 import { isHealthy, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { rollbackOf } from "../causes/services/update-causes.ts";
-import { isDatabase } from "../orchestrator/placement/databases.ts";
+import { storedMountsOfTask } from "../orchestrator/placement/stored-files.ts";
 import { hasFailed } from "../orchestrator/slots/task-end.ts";
 import { isOfLatestSpec, unmetDependencies } from "../orchestrator/start-order/dependencies.ts";
 import type { Failure, Release, ServiceChange, WayBack } from "../store/records/releases.ts";
 import type { Snapshot } from "../store/store.ts";
-import { isSameVersion, servicesOfStack } from "./running-release.ts";
+import { servicesOfStack } from "./running-release.ts";
 import { failureIn, works } from "./service-failure.ts";
-import { runsAtWrite } from "./staying.ts";
+import { runsAtWrite } from "./single-runs.ts";
 
 /** A database without a health check may need this long to accept clients, as when it first creates its files. */
 const DATABASE_START_MS = 60_000;
@@ -30,8 +32,10 @@ interface Judged extends ServiceChange {
 }
 
 /**
- * 1. If another command has given one of the release's services another version, the release is replaced.
- * 2. It has failed if one of them has. It is undone if that version is new, and the file has not chosen `pause`.
+ * Only the services that the release has written count.
+ *
+ * 1. If another command has given one of them another version, the release is replaced.
+ * 2. It has failed if one of them has. It is undone if that service has a way back, and the file has not chosen `pause`.
  * 3. It is good when all of them work.
  */
 export function judgeRelease(
@@ -53,11 +57,10 @@ export function judgeRelease(
   const pauses = (name: string) => release.choices[name]?.includes("pause") === true;
   const starts = judged.map(({ service }) => answersFromMs(snapshot, service));
   const failed = judged.flatMap((each, at) => {
-    // A job's later run is not part of its release.
-    if (release.state.kind === "good" && isJob(each.spec)) return [];
+    if (each.hasPassed) return [];
     const countsFromMs = Math.max(Date.parse(release.createdAt), ...starts.toSpliced(at, 1));
     const failure = failureIn({ snapshot, nowMs, countsFromMs }, each.service, pauses(each.name));
-    return failure ? { failure, undoes: isNew(each) && !pauses(each.name) } : [];
+    return failure ? { failure, undoes: each.before !== "nothing" && !pauses(each.name) } : [];
   });
   const first = failed.find(({ undoes }) => undoes) ?? failed[0];
   if (first !== undefined) return { kind: "failed", ...first };
@@ -69,12 +72,6 @@ export function judgeRelease(
 /** The rollback that a file has asked for is the release's own failure. */
 function hasVersion(service: Service, spec: ServiceSpec): boolean {
   return isSameVersion(service.spec, spec) || rollbackOf(service) === "automatic";
-}
-
-/** Whether an undo would end the service's failure, or keep other services from running without their job. */
-function isNew({ before, spec }: Judged): boolean {
-  if (typeof before === "string") return before === "absent";
-  return runsAtWrite(spec) || !isSameVersion(before, spec);
 }
 
 /**
@@ -90,7 +87,7 @@ function answersFromMs(snapshot: Snapshot, service: Service): number {
   const serving = latest.find((task) => isWanted(task) && isHealthy(task));
   if (serving === undefined)
     return unmetDependencies(snapshot, spec).length > 0 ? 0 : Number.POSITIVE_INFINITY;
-  if (!isDatabase(snapshot, service)) return 0;
+  if (storedMountsOfTask(serving).length === 0) return 0;
   const { orchestration, status, updatedAt } = serving;
   const startMs = Date.parse(orchestration?.runningAt ?? status.timestamp ?? updatedAt);
   return startMs + (hasCheck(serving) ? 0 : DATABASE_START_MS);

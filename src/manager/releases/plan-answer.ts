@@ -10,6 +10,8 @@ export interface PlanAnswer {
   readonly Warnings: readonly string[];
   /** For a rollback, the release to which it returns. */
   readonly Repeats?: number;
+  /** For a rollback, the services that do not go back without force, because a newer image has run on their stored files. */
+  readonly Stayed?: readonly string[];
 }
 
 export interface CommitAnswer extends PlanAnswer {

@@ -1,27 +1,18 @@
 /** The leader's loop that gives each release its result, and undoes a failed one. All its state is in the store. */
+
 import type { Clock, Timer } from "../../base/clock.ts";
 import { Reconciler, type Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
-import {
-  deleteRelease,
-  isReleaseRecord,
-  putRelease,
-  type Release,
-  type ReleaseState,
-  releasesIn,
-  releasesOf,
-  wayBackOf,
-} from "../store/records/releases.ts";
-import type { Change, Store, Transaction } from "../store/store.ts";
-import { judgeRelease } from "./judge-release.ts";
+import { stackOf } from "../../shared/cluster/services/start-order.ts";
+import { isReported } from "../../shared/cluster/volumes/twin-tasks.ts";
+import { isReleaseRecord, type Release, releasesIn, wayBackOf } from "../store/records/releases.ts";
+import type { Change, Store } from "../store/store.ts";
 import { servicesOfStack } from "./running-release.ts";
-import { PROVEN_AFTER_MS } from "./service-failure.ts";
-import { undoRelease } from "./undo.ts";
+import { settleStack } from "./settle-stack.ts";
+import { hasRun } from "./task-runs.ts";
 
-/** A release without a final result is judged at this interval, because time alone can prove a task. */
+/** A release that is under way is judged at this interval, because time alone can prove a task. */
 const JUDGE_MS = 500;
-/** A good release is checked for late crashes at this interval. No command waits for that. */
-const WATCH_MS = 5_000;
 
 export interface ReleaseKeeperComponents {
   readonly store: Store;
@@ -34,6 +25,8 @@ export class ReleaseKeeper implements Startable {
   readonly #clock: Clock;
   readonly #log: Logger;
   readonly #reconciler: Reconciler;
+  /** The stacks in which a task with stored files has changed. */
+  readonly #changed = new Set<string>();
   #timer: Timer | undefined;
   #unsubscribe = () => {};
 
@@ -50,9 +43,12 @@ export class ReleaseKeeper implements Startable {
 
   start(): void {
     this.#unsubscribe = this.#store.subscribe(({ changes }) => {
-      if (changes.some(concernsReleases)) this.#reconciler.markDirty();
+      const stacks = changes.flatMap(stackWithRunIn);
+      for (const stack of stacks) this.#changed.add(stack);
+      if (stacks.length > 0 || changes.some(concernsReleases)) this.#reconciler.markDirty();
     });
-    if (releasesIn(this.#store.view()).size > 0) this.#reconciler.markDirty();
+    for (const stack of releasesIn(this.#store.view()).keys()) this.#changed.add(stack);
+    if (this.#changed.size > 0) this.#reconciler.markDirty();
   }
 
   async stop(): Promise<void> {
@@ -63,15 +59,17 @@ export class ReleaseKeeper implements Startable {
 
   async #reconcile(): Promise<void> {
     const snapshot = this.#store.view();
+    const changed = new Set(this.#changed);
+    this.#changed.clear();
     const isOpen = (releases: readonly Release[]) => releases.some(wayBackOf);
     const stacks = [...releasesIn(snapshot)].filter(
-      ([stack, releases]) => isOpen(releases) || servicesOfStack(snapshot, stack).size === 0,
+      ([stack, releases]) =>
+        isOpen(releases) || changed.has(stack) || servicesOfStack(snapshot, stack).size === 0,
     );
     for (const [stack] of stacks) await this.#settle(stack);
     this.#timer?.cancel();
-    const isAwaited = stacks.some(([, releases]) => releases.at(-1)?.state.kind !== "good");
-    if (stacks.length > 0)
-      this.#timer = this.#clock.timer("judge releases", isAwaited ? JUDGE_MS : WATCH_MS, () =>
+    if (stacks.some(([, releases]) => isOpen(releases)))
+      this.#timer = this.#clock.timer("judge releases", JUDGE_MS, () =>
         this.#reconciler.markDirty(),
       );
   }
@@ -80,7 +78,7 @@ export class ReleaseKeeper implements Startable {
   async #settle(stack: string): Promise<void> {
     try {
       const ended = await this.#store.update((tx) => settleStack(tx, stack, this.#clock.now()));
-      if (ended === undefined || (ended.state.kind === "good" && !ended.state.way)) return;
+      if (ended === undefined || ended.state.kind === "under way") return;
       const { number: release, state } = ended;
       const failure = state.kind === "failed" && {
         service: state.failure.service,
@@ -99,59 +97,11 @@ function concernsReleases(change: Change): boolean {
   return change.kind === "secret" && isReleaseRecord(change.object);
 }
 
-/** Returns the stack's last release if its state has changed. A stack's releases end with its last service. */
-export function settleStack(tx: Transaction, stack: string, nowMs: number): Release | undefined {
-  const releases = releasesOf(tx, stack);
-  if (servicesOfStack(tx, stack).size === 0) {
-    for (const release of releases) deleteRelease(tx, release);
-    return undefined;
-  }
-  const release = releases.at(-1);
-  const state = release && nextState(tx, release, nowMs);
-  if (release === undefined || state === undefined) return undefined;
-  putRelease(tx, { ...release, state });
-  return { ...release, state };
-}
-
-function nextState(tx: Transaction, release: Release, nowMs: number): ReleaseState | undefined {
-  const way = wayBackOf(release);
-  if (way === undefined) return undefined;
-  const verdict = judgeRelease(tx, release, way, nowMs);
-  const at = new Date(nowMs).toISOString();
-  const { state } = release;
-  const isLateCrash = verdict.kind === "failed" && verdict.undoes;
-  if (state.kind === "good" && !isLateCrash) {
-    const isOver = verdict.kind === "replaced" || nowMs - Date.parse(state.at) > PROVEN_AFTER_MS;
-    return isOver ? { kind: "good", at: state.at } : undefined;
-  }
-  switch (verdict.kind) {
-    case "under way":
-    case "canary":
-      return undefined;
-    case "good":
-      return { kind: "good", at, way };
-    case "replaced":
-      return replacedState(release, at, { service: verdict.service });
-    case "failed": {
-      const failed = { kind: "failed", at, failure: verdict.failure } as const;
-      if (verdict.undoes) {
-        const stayed = undoRelease(tx, { release, failure: verdict.failure, now: at }, way);
-        return { ...failed, isUndone: true, stayed };
-      }
-      return release.state.kind === "failed"
-        ? undefined
-        : { ...failed, isUndone: false, stayed: [], way };
-    }
-  }
-}
-
-/** The final state of a release whose services have another writer. A good or failed one keeps its result. */
-export function replacedState(
-  { state }: Release,
-  at: string,
-  by: Extract<ReleaseState, { readonly kind: "replaced" }>["by"],
-): ReleaseState {
-  if (state.kind !== "failed" && state.kind !== "good") return { kind: "replaced", at, by };
-  const { way: _way, ...final } = state;
-  return final;
+/** The stack of a task whose program has just run on a mount. */
+function stackWithRunIn(change: Change): readonly string[] {
+  if (change.kind !== "task" || change.action !== "update") return [];
+  const { object: task, old } = change;
+  if (!isReported(task) || !hasRun(task) || (hasRun(old) && isReported(old))) return [];
+  const stack = stackOf(task.serviceAnnotations);
+  return stack === undefined ? [] : [stack];
 }

@@ -1,8 +1,10 @@
 /** The limits of a release: the failures that do not count, and the services that an undo keeps. */
+
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { isStopFirst } from "../../shared/cluster/services/update-config.ts";
-import { deleteRelease, releasesOf, wayBackOf } from "../store/records/releases.ts";
+import { diagnoser } from "../causes/diagnosis.ts";
+import { deleteRelease, releasesOf } from "../store/records/releases.ts";
 import { body, ReleasedStack } from "./testing/released-stack.ts";
 
 const NO_RESTART = { task: { RestartPolicy: { Condition: "none" } } };
@@ -40,25 +42,45 @@ describe("an undo", () => {
     assert.deepEqual([stays(stack), imageOf(stack, "task")], [["shop_task job"], "done:2"]);
   });
 
-  for (const [labels, expected] of [
-    [{ "weft.after": "task" }, "shop_task job"],
-    [{}, "shop_task held"],
-  ] as const) {
-    it(`leaves a failed service without restarts as "${expected}"`, async () => {
-      await using stack = await ReleasedStack.start();
-      await stack.deploy([web("v1")]);
-      await stack.deploy([task("crash", NO_RESTART), web("v2", { labels })]);
-      assert.match(stack.releases[0]?.Reason ?? "", /the restart policy starts no other/);
-      assert.deepEqual([stays(stack), stack.running["web"]], [[expected], "v1"]);
-    });
-  }
+  it("removes a new service without restarts that has failed, also if others wait for it", async () => {
+    await using stack = await ReleasedStack.start();
+    await stack.deploy([web("v1")]);
+    await stack.deploy([
+      task("crash", NO_RESTART),
+      web("v2", { labels: { "weft.after": "task" } }),
+    ]);
+    assert.match(stack.releases[0]?.Reason ?? "", /the restart policy starts no other/);
+    assert.deepEqual(stack.running, { web: "v1" });
+  });
+
+  it("runs neither version of a service that runs once, if the new one has not begun", async () => {
+    await using stack = await ReleasedStack.start();
+    const once = { ...NO_RESTART, labels: { "weft.after": "web" } };
+    await stack.deploy([task("done:1", once), web("v1")]);
+    const ids = tasksOf(stack, "task").map(({ id }) => id);
+    await stack.deploy([task("done:2", once), web("crash")]);
+    assert.deepEqual(
+      [imageOf(stack, "task"), tasksOf(stack, "task").map(({ id }) => id)],
+      ["done:1", ids],
+    );
+  });
+
+  it("lets a job finish that is running", async () => {
+    await using stack = await ReleasedStack.start();
+    await stack.deploy([task("done:1", JOB), web("v1")]);
+    await stack.deploy([task("endless", JOB), web("crash")]);
+    assert.deepEqual(
+      [stack.running, imageOf(stack, "task")],
+      [{ task: "endless", web: "v1" }, "done:1"],
+    );
+  });
 
   it("does not run a job that has got a schedule", async () => {
     await using stack = await ReleasedStack.start();
     await stack.deploy([task("done:1", JOB), web("v1")]);
     const ids = tasksOf(stack, "task").map(({ id }) => id);
     await stack.deploy([task("done:2", SCHEDULED), web("crash")]);
-    assert.deepEqual(stays(stack), ["shop_task job"]);
+    assert.equal(imageOf(stack, "task"), "done:1");
     assert.deepEqual(
       tasksOf(stack, "task").filter(({ id }) => !ids.includes(id)),
       [],
@@ -74,11 +96,11 @@ describe("an undo", () => {
     }
   });
 
-  it("does not bring back a pruned job", async () => {
+  it("brings back a pruned job without a run", async () => {
     await using stack = await ReleasedStack.start();
     await stack.deploy([task("done:1", JOB), web("v1")]);
     await stack.deploy([web("crash")], PRUNE);
-    assert.deepEqual(stack.running, { web: "v1" });
+    assert.deepEqual([stack.running["web"], tasksOf(stack, "task")], ["v1", []]);
   });
 
   it("starts a pruned service again, although the job before it has failed", async () => {
@@ -129,36 +151,42 @@ describe("an undo", () => {
     );
   });
 
-  it("takes the port and the host name from a new service that it holds", async () => {
-    await using stack = await ReleasedStack.start();
-    const clients = {
-      labels: { team: "shop", "weft.http.host": "a.test", "weft.http.port": "80" },
-      EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 8080 }] },
-    };
-    await stack.deploy([web("v1", clients)]);
-    await stack.deploy([worker("crash", clients)], PRUNE);
-    const { labels, endpointSpec } = stack.service("worker").spec;
-    assert.deepEqual(
-      [labels["team"], labels["weft.http.host"], endpointSpec?.ports],
-      ["shop", undefined, []],
-    );
-  });
-
-  it("removes a new service that has failed while one of its replicas runs well", async () => {
-    await using stack = await ReleasedStack.start();
-    await stack.deploy([web("v1")]);
-    await stack.deploy([web("v1"), worker("v1", replicas(2))]);
-    await crashLoop(stack, "worker");
-    assert.deepEqual(stack.running, { web: "v1" });
-  });
-
-  it("leaves a database without replicas its version", async () => {
+  it("knows the image that has run on the files of a database without replicas", async () => {
     await using stack = await ReleasedStack.start();
     await stack.deploy([db("db:1"), web("v1")]);
     await stack.deploy([db("db:2"), web("v1")]);
     await stack.deploy([db("db:2", replicas(0)), web("v1")]);
-    await stack.deploy([db("db:1", replicas(0)), web("crash")]);
-    assert.deepEqual(stays(stack), ["shop_db database"]);
+    await stack.rollBack(1);
+    assert.deepEqual([stays(stack), imageOf(stack, "db")], [["shop_db database"], "db:2"]);
+  });
+
+  it("returns an image that has a VOLUME only for temporary files or a cache, or has dropped it", async () => {
+    const temporary = {
+      container: { Mounts: [{ Type: "volume", Source: "data", Target: "/tmp" }] },
+    };
+    for (const [more, images] of [
+      [temporary, ["db:1", "db:2"]],
+      [{ labels: { "weft.failover.after": "0" } }, ["db:1", "db:2"]],
+      [{}, ["db:1", "v2", "v3"]],
+    ] as const) {
+      await using stack = await ReleasedStack.start();
+      stack.cluster.declaredMounts.set("db:1", ["/data", "/tmp"]).set("db:2", ["/data", "/tmp"]);
+      for (const image of images)
+        await stack.deploy([db(image, more), web(image === images.at(-1) ? "crash" : "v1")]);
+      await stack.wait(60);
+      assert.deepEqual(stack.running, { db: images.at(-2), web: "v1" });
+    }
+  });
+
+  it("leaves a database its new image beside another writer", async () => {
+    await using stack = await ReleasedStack.start(["n1"]);
+    const backup = task("v1", {
+      container: { Mounts: [{ ...MOUNTS.Mounts[0], Target: "/source" }] },
+    });
+    await stack.deploy([db("db:1"), backup, web("v1")]);
+    await stack.deploy([db("db:2"), backup, web("crash")]);
+    await stack.wait(60);
+    assert.deepEqual(stack.running, { db: "db:2", task: "v1", web: "v1" });
   });
 
   it("returns a database's settings if its version is the same", async () => {
@@ -201,25 +229,12 @@ describe("a release is not undone", () => {
     assert.deepEqual([imageOf(stack, "web"), Object.keys(stack.running)], ["crash", ["web"]]);
   });
 
-  it("for a service that has only got more replicas, unless a new version fails too", async () => {
-    for (const [version, expected] of [
-      ["v2", "v2"],
-      ["crash", "v1"],
-    ] as const) {
-      await using stack = await ReleasedStack.start();
-      await stack.deploy([web("w1"), worker("v1")]);
-      stack.cluster.fates.set("w1", "failed");
-      const { Result } = await stack.deploy([web("w1", replicas(2)), worker(version)]);
-      assert.deepEqual([Result, stack.running["worker"]], ["failed", expected]);
-    }
-  });
-
   it("but has failed, if one crash pauses an update as the file asks", async () => {
     await using stack = await ReleasedStack.start();
     const more = { ...replicas(2), UpdateConfig: { Parallelism: 1, FailureAction: "pause" } };
     await stack.deploy([web("v1", more)]);
     await stack.commit([web("crash", more)]);
-    const { Reason, Failure } = await stack.wait(2);
+    const { Reason, Failure } = await stack.wait(7);
     assert.deepEqual(
       [Reason, Failure?.IsUndone],
       ["shop_web: a failure has paused its update", false],
@@ -229,33 +244,58 @@ describe("a release is not undone", () => {
   it("for failures within the file's ratio", async () => {
     await using stack = await ReleasedStack.start();
     const more = { ...replicas(2), UpdateConfig: { Parallelism: 1, MaxFailureRatio: 0.5 } };
-    for (const image of ["v1", "v2"]) await stack.deploy([web(image, more)]);
+    await stack.deploy([web("v1", more), worker("v1")]);
+    stack.cluster.pulled.add("slow");
+    await stack.deploy([web("v2", more), worker("slow")]);
     await crashLoop(stack, "web");
-    assert.equal(stack.results, "2 good *, 1 good");
+    assert.equal(stack.results, "2 under way *, 1 good");
   });
 
-  it("for a later run of its job, but for an early crash of its server", async () => {
+  it("for crashes after its good result, but 'weft why' names it", async () => {
     await using stack = await ReleasedStack.start();
-    await stack.deploy([task("done:1", JOB), web("v1")]);
-    await stack.deploy([task("done:2", JOB), web("v2")]);
-    stack.cluster.fates.set("done:2", "failed");
-    await stack.cluster.updateService(stack.service("task").id, (spec) => spec);
-    await stack.wait(20);
-    assert.ok(tasksOf(stack, "task").some(({ status }) => status.state === "failed"));
-    assert.deepEqual([stack.results, stack.running["web"]], ["2 good *, 1 good", "v2"]);
+    for (const image of ["v1", "v2"]) await stack.deploy([web(image)]);
     await crashLoop(stack, "web");
-    assert.equal(stack.running["web"], "v1");
+    assert.deepEqual([stack.results, stack.running["web"]], ["2 good *, 1 good", "v2"]);
+    const adviceAfter = (ms: number) => [
+      ...diagnoser(stack.cluster.store.view(), stack.cluster.clock.now() + ms)(stack.service("web"))
+        .advice,
+    ];
+    assert.deepEqual(adviceAfter(0), [
+      [
+        "this version is new in release 2",
+        "If that release is the cause, run 'weft rollback shop 1'.",
+      ],
+    ]);
+    assert.deepEqual(adviceAfter(60_000), [], "the service has recovered");
   });
 
-  it("ten minutes after its good result, also if it has only added a service", async () => {
+  it("for an outage while it has long waited for another service", async () => {
     await using stack = await ReleasedStack.start();
     await stack.deploy([web("v1")]);
-    await stack.deploy([web("v1"), worker("v1")]);
+    stack.cluster.pulled.add("slow");
+    await stack.deploy([web("v2"), worker("slow")]);
     await stack.cluster.advance(10 * 60_000);
-    assert.deepEqual(releasesOf(stack.cluster.store.view(), "shop").filter(wayBackOf), []);
-    await crashLoop(stack, "worker");
-    assert.deepEqual(stack.running, { web: "v1", worker: "v1" });
+    await crashLoop(stack, "web");
+    assert.deepEqual([stack.results, stack.running["web"]], ["2 under way *, 1 good", "v2"]);
   });
+});
+
+it("a release is not good while a service is between two crashes", async () => {
+  await using stack = await ReleasedStack.start();
+  await stack.deploy([web("v1")]);
+  await stack.commit([web("v1"), worker("v1")]);
+  await stack.wait(2);
+  await crashLoop(stack, "worker");
+  assert.deepEqual([stack.results, stack.running], ["2 failed, 1 good *", { web: "v1" }]);
+});
+
+it("an exit with 0 fails the release of a server, and not that of a worker", async () => {
+  await using stack = await ReleasedStack.start();
+  const port = { EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 8080 }] } };
+  await stack.deploy([web("v1", port), worker("v1", replicas(2))]);
+  await stack.deploy([web("v2", port), worker("done:1", replicas(2))]);
+  await stack.deploy([web("done:1", port), worker("done:1", replicas(2))]);
+  assert.equal(stack.results, "3 failed, 2 good *, 1 good");
 });
 
 describe("a database excuses no crash", () => {
@@ -301,8 +341,8 @@ describe("a deploy", () => {
     await using stack = await ReleasedStack.start();
     for (let time = 0; time < 2; time++) await stack.deploy([web("crash")]);
     assert.deepEqual(
-      stack.releases.map(({ Number: number }) => number),
-      [2, 1],
+      stack.releases.map(({ Result }) => Result),
+      ["failed", "failed"],
     );
   });
 

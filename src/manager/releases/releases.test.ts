@@ -1,10 +1,12 @@
 /** Releases in a simulated cluster: their results, the undo, and `weft rollback`. */
+
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import * as fc from "fast-check";
 import type { PayloadKind } from "../../shared/cluster/objects.ts";
 import { isStopFirst } from "../../shared/cluster/services/update-config.ts";
 import { encodePack, packSource } from "../../shared/cluster/tasks/packs.ts";
+import { makePort } from "../../shared/cluster/testing/factories.ts";
 import { UNNAMED_LABEL } from "../../shared/cluster/volumes/project-mounts.ts";
 import { setPayload } from "../control/payloads/payload-writes.ts";
 import { promoteCanary } from "../control/services/canary-writes.ts";
@@ -30,6 +32,14 @@ const migrate = (image: string, more = {}) =>
   });
 const stays = (stack: ReleasedStack) =>
   stack.releases[0]?.Failure?.Stayed.map(({ Service, As }) => `${Service} ${As}`);
+
+/** The images with which the migration has had a task. */
+const jobRuns = (stack: ReleasedStack) =>
+  stack.cluster.store
+    .view()
+    .tasksOfService(stack.service("migrate").id)
+    .map(({ spec }) => spec.containerSpec.image)
+    .sort();
 
 /** A version with a config and a secret of its own. */
 function withFiles(image: string, text: string) {
@@ -66,25 +76,6 @@ describe("a failed release", () => {
     assert.equal(Reason, "shop_web: it has failed 3 times in a row");
     assert.ok(stack.cluster.store.view().get("task", Failure?.TaskID ?? ""), "its logs are gone");
   });
-
-  for (const [afterMinutes, results, version] of [
-    [0, "2 failed, 1 good *", "v1"],
-    [11, "2 good *, 1 good", "v2"],
-  ] as const) {
-    it(`has ${version} if its crashes begin ${afterMinutes} minutes after its good result`, async () => {
-      await using stack = await ReleasedStack.start();
-      await stack.deploy([web("v1")]);
-      assert.equal((await stack.deploy([web("v2")])).Result, "good");
-      await stack.wait(afterMinutes * 60);
-      for (let crash = 0; crash < 3; crash++) {
-        for (const { id } of stack.cluster.running(stack.service("web").id))
-          await stack.cluster.endTask(id, "failed");
-        await stack.wait(20);
-      }
-      await stack.wait(60);
-      assert.deepEqual([stack.results, stack.running["web"]], [results, version]);
-    });
-  }
 
   for (const [way, last] of [
     ["an undo", "crash"],
@@ -150,15 +141,36 @@ describe("a failed release", () => {
     assert.equal(stack.service("web").updateStatus, undefined);
   });
 
-  it("stays in a new stack, and becomes good if it recovers", async () => {
+  it("stays in a new stack, and a rollback may return to it after it has recovered", async () => {
     await using stack = await ReleasedStack.start();
     const { Failure } = await stack.deploy([web("crash"), worker("v1")]);
     assert.deepEqual([stack.results, Failure?.IsUndone], ["1 failed *", false]);
-    await stack.deploy([web("crash"), worker("v2")]);
-    assert.deepEqual(stack.running, { web: "", worker: "v2" });
     stack.cluster.fates.delete("crash");
     await stack.wait(60);
-    assert.equal(stack.results, "2 good *, 1 failed");
+    await stack.deploy([web("v2"), worker("v2")]);
+    await stack.rollBack();
+    assert.deepEqual(stack.running, { web: "crash", worker: "v1" });
+    assert.equal(stack.results, "3 good *, 2 good, 1 failed");
+  });
+
+  it("keeps the program's error and log, although its undo removes the new service", async () => {
+    await using stack = await ReleasedStack.start();
+    await stack.deploy([web("v1")]);
+    await stack.commit([web("v1"), migrate("crash")]);
+    assert.equal((await stack.wait(2)).Result, "under way", "the log has not arrived");
+    await stack.cluster.store.update((tx) => {
+      for (const task of tx.tasksOfService(stack.service("migrate").id))
+        tx.put("task", {
+          ...task,
+          status: { ...task.status, findings: { logLines: ["no table"] } },
+        });
+    });
+    const { Failure } = await stack.wait(1);
+    assert.deepEqual(
+      Failure?.Causes?.map(({ Output }) => Output?.Lines),
+      [["no table"]],
+    );
+    assert.deepEqual(stack.running, { web: "v1" });
   });
 
   it("starts no version after a failed migration, and does not repeat that job", async () => {
@@ -167,11 +179,16 @@ describe("a failed release", () => {
     await stack.commit([migrate("crash"), web("v2", AFTER_MIGRATION), worker("v2")]);
     await stack.wait(60, () => assert.equal(stack.running["web"], "v1"));
     assert.deepEqual(stack.running, { migrate: "", web: "v1", worker: "v1" });
-    assert.deepEqual(stays(stack), ["shop_migrate job"]);
-    assert.equal(stack.service("migrate").jobStatus?.jobIteration, 1);
+    assert.deepEqual([stays(stack), jobRuns(stack)], [[], ["crash", "done:1"]]);
+    await stack.cluster.updateService(stack.service("web").id, (spec) => ({
+      ...spec,
+      mode: { replicated: { replicas: 2 } },
+    }));
+    await stack.wait(10);
+    assert.equal(stack.running["web"], "v1 v1", "a new replica waits for the failed job");
   });
 
-  it("holds a migration that has not begun", async () => {
+  it("cancels a migration that has not begun", async () => {
     await using stack = await ReleasedStack.start();
     const after = { labels: { "weft.after": "worker" } };
     await stack.deploy([migrate("done:1", after), worker("v1")]);
@@ -185,7 +202,7 @@ describe("a failed release", () => {
             spec.containerSpec.image === "done:2" && status.state === "complete",
         );
     await stack.wait(60, () => assert.ok(!hasRun()));
-    assert.deepEqual(stays(stack), ["shop_migrate held"]);
+    assert.deepEqual([stays(stack), jobRuns(stack)], [[], ["done:1"]]);
     assert.equal((await stack.deploy([migrate("done:2", after), worker("v2")])).Result, "good");
     assert.ok(hasRun());
   });
@@ -202,19 +219,28 @@ describe("a failed release", () => {
       [stack.running, stays(stack)],
       [{ db: "db:2", web: "v1" }, ["shop_db database"]],
     );
-    assert.equal(stack.results, "3 failed, 2 failed, 1 good *");
+    assert.equal(stack.results, "3 failed, 2 failed, 1 good");
   });
 
-  it("brings back pruned services with their ports, and keeps the logs of a new one", async () => {
+  it("brings back pruned services with their ports, and removes the new ones", async () => {
     await using stack = await ReleasedStack.start();
     await stack.deploy([web("v1"), worker("v1")]);
     const next = [body("site", "crash", port(8080)), body("cache", "v2"), worker("v1")];
-    const { Failure } = await stack.deploy(next, { Prune: true });
-    assert.deepEqual(stack.running, { web: "v1", worker: "v1", site: "" });
+    await stack.deploy(next, { Prune: true });
+    assert.deepEqual(stack.running, { web: "v1", worker: "v1" });
     assert.equal(stack.service("web").endpoint?.ports[0]?.publishedPort, 8080);
-    assert.deepEqual(stays(stack), ["shop_site held"]);
-    await stack.wait(60);
-    assert.ok(stack.cluster.store.view().get("task", Failure?.TaskID ?? ""), "its logs are gone");
+  });
+
+  it("returns the other services if one's earlier port is taken", async () => {
+    await using stack = await ReleasedStack.start();
+    await stack.deploy([web("v1"), worker("v1")]);
+    await stack.commit([web("v2", port(8081)), worker("crash")]);
+    const ports = [makePort({ publishedPort: 8080 })];
+    await stack.cluster.createService({ id: "other", name: "other", ports });
+    const { Failure } = await stack.wait(60);
+    assert.deepEqual(stack.running, { web: "v2", worker: "v1" });
+    assert.deepEqual(stays(stack), ["shop_web refused"]);
+    assert.match(Failure?.Stayed[0]?.Reason ?? "", /port '8080' is already in use/);
   });
 
   it("returns configs and secrets to their earlier content", async () => {
@@ -225,14 +251,14 @@ describe("a failed release", () => {
     assert.deepEqual(contentOf(stack, "secret"), ["one", "one"]);
   });
 
-  it("skips a release that it has replaced, and takes that one's services back too", async () => {
+  it("skips the version of a replaced release that has not worked", async () => {
     await using stack = await ReleasedStack.start();
     await stack.deploy([web("v1"), worker("v1")]);
     stack.cluster.pulled.add("slow");
     await stack.deploy([web("slow"), worker("v2")]);
     await stack.deploy([web("crash"), worker("v2")], { User: "bob" });
-    assert.deepEqual(stack.running, { web: "v1", worker: "v1" });
-    assert.equal(stack.results, "3 failed, 2 replaced, 1 good *");
+    assert.deepEqual(stack.running, { web: "v1", worker: "v2" });
+    assert.equal(stack.results, "3 failed, 2 replaced, 1 good");
     assert.equal(stack.releases[1]?.Reason, "bob has deployed release 3");
   });
 
@@ -462,7 +488,7 @@ describe("a rollback", () => {
     assert.deepEqual([stack.running["web"], contentOf(stack, "secret")], ["one", ["new", "new"]]);
   });
 
-  it("keeps databases and jobs, and does not wait for a job that has failed", async () => {
+  it("leaves a database, repeats no job, and finishes with --force", async () => {
     await using stack = await ReleasedStack.start();
     const app = (image: string) => web(image, AFTER_MIGRATION);
     await stack.deploy([migrate("done:1"), db("db:1"), app("v1"), worker("v1", AFTER_MIGRATION)]);
@@ -472,13 +498,40 @@ describe("a rollback", () => {
     assert.deepEqual(await stack.rollBack(), [
       "shop_cache remove",
       "shop_db database",
-      "shop_migrate job",
+      "shop_migrate change",
       "shop_web change",
       "shop_worker create",
     ]);
     assert.deepEqual(stack.running, { migrate: "", db: "db:2", web: "v1", worker: "v1" });
-    assert.equal(stack.service("migrate").jobStatus?.jobIteration, 2);
-    assert.equal(stack.releases[0]?.Result, "good");
+    assert.deepEqual(jobRuns(stack), ["crash", "done:1", "done:2"]);
+    assert.deepEqual([stack.releases[0]?.Result, stays(stack)], ["failed", ["shop_db database"]]);
+    await stack.rollBack(undefined, true);
+    assert.deepEqual([stack.running["db"], stack.releases[0]?.Result], ["db:1", "good"]);
+  });
+
+  it("goes to a release of the same project, and leaves the other projects of the stack", async () => {
+    await using stack = await ReleasedStack.start();
+    const from = (file: string) => ({ Files: [file], IsNamed: true });
+    await stack.deploy([web("v1")], from("apps.yaml"));
+    await stack.deploy([worker("v1")], from("infra.yaml"));
+    await stack.deploy([web("v2")], from("apps.yaml"));
+    assert.deepEqual(await stack.rollBack(), ["shop_web change"]);
+    assert.deepEqual(stack.running, { web: "v1", worker: "v1" });
+  });
+
+  it("skips a release that has the running versions", async () => {
+    await using stack = await ReleasedStack.start();
+    for (const image of ["v1", "v2", "crash", "v2"]) await stack.deploy([web(image)]);
+    await stack.rollBack();
+    assert.equal(stack.running["web"], "v1");
+  });
+
+  it("returns a worker that has once exited with 0", async () => {
+    await using stack = await ReleasedStack.start();
+    const more = { task: { RestartPolicy: { Condition: "on-failure" } } };
+    for (const image of ["done:1", "v2", "v3"]) await stack.deploy([worker(image, more)]);
+    await stack.rollBack();
+    assert.equal(stack.running["worker"], "v2");
   });
 });
 
@@ -498,8 +551,7 @@ it("the store keeps ten releases and the last good one, until the stack is remov
   await stack.wait(1);
   assert.deepEqual(stack.releases, []);
 });
-
-it("after any releases, a stack at rest has one good release, and its database never goes back", async () => {
+it("releases that overlap end with versions that work, and their database never goes back", async () => {
   const step = fc.record({
     kind: fc.constantFrom("sound", "web", "worker", "migrate", "database", "rollback"),
     seconds: fc.constantFrom(0, 3, 12, 30),
@@ -531,11 +583,7 @@ it("after any releases, a stack at rest has one good release, and its database n
     }
     await stack.wait(100, watch);
     const { web: version, worker: other, db: database } = stack.running;
-    assert.deepEqual([other, database], [version, `db:${newestDatabase}`]);
-    const good = releasesOf(stack.cluster.store.view(), "shop").findLast(
-      ({ state }) => state.kind === "good",
-    );
-    assert.ok(good?.specs.some(({ taskTemplate }) => taskTemplate.containerSpec.image === version));
+    assert.match(`${version} ${other} ${database}`, new RegExp(`^v\\d v\\d db:${newestDatabase}$`));
     assert.notEqual(stack.releases[0]?.Result, "under way");
   };
   await fc.assert(fc.property(fc.array(step, { minLength: 2, maxLength: 6 }), play), {

@@ -1,9 +1,17 @@
 /** Finds the release that a stack's services have. Pure. */
-import { isJob, type Service, type ServiceSpec } from "../../shared/cluster/objects.ts";
+
+import { type Service, type ServiceSpec } from "../../shared/cluster/objects.ts";
+import { isSameVersion } from "../../shared/cluster/services/same-version.ts";
 import { stackOf } from "../../shared/cluster/services/start-order.ts";
-import { isSameTemplate } from "../../shared/cluster/tasks/task-dirty.ts";
-import { isProjectPart, type Release, releasesOf } from "../store/records/releases.ts";
+import {
+  isOfSameProject,
+  isProjectPart,
+  isUndone,
+  type Release,
+  releasesOf,
+} from "../store/records/releases.ts";
 import type { Snapshot } from "../store/store.ts";
+import { runsOnce } from "./single-runs.ts";
 
 /** The services of a stack, by their names. */
 export function servicesOfStack(snapshot: Snapshot, stack: string): ReadonlyMap<string, Service> {
@@ -14,12 +22,6 @@ export function servicesOfStack(snapshot: Snapshot, stack: string): ReadonlyMap<
   return new Map(services.map((service) => [service.spec.name, service]));
 }
 
-/** Whether two specs run the same program in the same way. A restart with `--force` or scaling changes no version. */
-export function isSameVersion(one: ServiceSpec, other: ServiceSpec): boolean {
-  const { forceUpdate } = one.taskTemplate;
-  return isSameTemplate(one.taskTemplate, { ...other.taskTemplate, forceUpdate });
-}
-
 /** A secret's value belongs to no release. */
 function withoutSecrets({ taskTemplate, ...spec }: ServiceSpec): ServiceSpec {
   const { secrets = [], ...container } = taskTemplate.containerSpec;
@@ -27,22 +29,20 @@ function withoutSecrets({ taskTemplate, ...spec }: ServiceSpec): ServiceSpec {
   return { ...spec, taskTemplate: { ...taskTemplate, containerSpec } };
 }
 
-/** Undefined if other commands have given the services other versions. */
+/** Undefined if an undo has left a service its version, or if other commands have given the services other versions. */
 export function runningRelease(snapshot: Snapshot, stack: string): Release | undefined {
   const services = servicesOfStack(snapshot, stack);
-  const stayed = new Set<string>();
   const runs = (spec: ServiceSpec) => {
     const service = services.get(spec.name);
-    if (isJob(spec) || stayed.has(spec.name)) return true;
+    if (service === undefined) return false;
     return (
-      service !== undefined && isSameVersion(withoutSecrets(service.spec), withoutSecrets(spec))
+      runsOnce(snapshot, service) ||
+      isSameVersion(withoutSecrets(service.spec), withoutSecrets(spec))
     );
   };
-  for (const release of releasesOf(snapshot, stack).toReversed()) {
-    const { state, specs } = release;
-    if (state.kind === "failed" && state.isUndone)
-      for (const { service } of state.stayed) stayed.add(service);
-    else if (specs.every(runs)) return release;
-  }
-  return undefined;
+  const releases = releasesOf(snapshot, stack);
+  const last = releases.at(-1) as Release;
+  return releases.findLast(
+    (release) => !isUndone(release) && isOfSameProject(release, last) && release.specs.every(runs),
+  );
 }

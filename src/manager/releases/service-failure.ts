@@ -1,26 +1,28 @@
 /** Decides whether a release's version of one service works, or has failed. Pure. */
+
 import { defined } from "../../base/data/defined.ts";
 import { isJob, type Service, type Task } from "../../shared/cluster/objects.ts";
 import { canaryWaitOf } from "../../shared/cluster/services/canary.ts";
 import { configOf } from "../../shared/cluster/services/update-config.ts";
 import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { deployStateOf } from "../causes/deploy-state.ts";
+import { diagnoser } from "../causes/diagnosis.ts";
 import { rollbackOf } from "../causes/services/update-causes.ts";
 import { type Subject, subjectOf } from "../causes/subject.ts";
-import { failureOf } from "../causes/tasks/task-failure.ts";
-import { dueMsOf } from "../orchestrator/slots/restart-counts.ts";
+import { failureOf, logOf } from "../causes/tasks/task-failure.ts";
+import { dueMsOf, isBetweenCrashes } from "../orchestrator/slots/restart-counts.ts";
 import { shouldRestart } from "../orchestrator/slots/restart-policy.ts";
 import { byAge, type Slot } from "../orchestrator/slots/slots.ts";
 import { hasFailed } from "../orchestrator/slots/task-end.ts";
 import { isOfLatestSpec } from "../orchestrator/start-order/dependencies.ts";
 import { isSteady } from "../orchestrator/updates/proof.ts";
-import type { Failure } from "../store/records/releases.ts";
+import type { Failure, KeptCause } from "../store/records/releases.ts";
 import type { Snapshot } from "../store/store.ts";
 
 /** A replica whose version has failed this often in a row fails its release. */
 const FAILURES_MAX = 3;
-/** This long after its update, a service's failures no longer count against its release. */
-export const PROVEN_AFTER_MS = 10 * 60_000;
+/** A node reports a crashed task's last log lines within this time. The verdict waits for them, because the undo may remove the task. */
+const OUTPUT_MS_MAX = 6_000;
 
 /** Whether the tasks run the service's spec, or have completed it. Problems of its routes and nodes do not count. */
 export function works(snapshot: Snapshot, service: Service, nowMs: number): boolean {
@@ -29,9 +31,9 @@ export function works(snapshot: Snapshot, service: Service, nowMs: number): bool
   // With the failure action `continue`, an update ends while an old task serves in place of a failing one.
   const isMeant = (task: Task) =>
     isOfLatestSpec(snapshot, service, task) || canaryWaitOf(service) !== undefined;
-  return (
-    isJob(service.spec) || running.every((task) => isMeant(task) && isSteady(service, task, nowMs))
-  );
+  const isSound = (task: Task) =>
+    isMeant(task) && isSteady(service, task, nowMs) && !isBetweenCrashes(task, nowMs);
+  return isJob(service.spec) || running.every(isSound);
 }
 
 export interface Trial {
@@ -45,13 +47,54 @@ export interface Trial {
 export function failureIn(trial: Trial, service: Service, pauses: boolean): Failure | undefined {
   const reason = reasonOf(trial, subjectOf(trial.snapshot, service, trial.nowMs), pauses);
   if (reason === undefined) return undefined;
-  const failed = trial.snapshot.tasksOfService(service.id).filter(hasFailed).sort(byAge).at(-1);
-  const task = failed && { id: failed.id, error: failureOf(failed).problem };
-  return { service: service.spec.name, reason, ...defined({ task }) };
+  const failed = trial.snapshot
+    .tasksOfService(service.id)
+    .filter((task) => hasFailed(task) && task.specVersion.index >= failedVersionOf(service))
+    .sort(byAge);
+  const last = failed.at(-1);
+  if (last === undefined) return { service: service.spec.name, reason };
+  if (failed.length === 1 && awaitsOutput(last, trial.nowMs)) return undefined;
+  const task = { id: last.id, error: failureOf(last).problem };
+  return { service: service.spec.name, reason, task, causes: causesOf(trial, service, failed) };
+}
+
+/** The rollback that a file has asked for has already replaced the failed version. */
+function failedVersionOf({ specVersion, updateStatus }: Service): number {
+  return updateStatus?.failure?.specVersion ?? specVersion.index;
+}
+
+function awaitsOutput(task: Task, nowMs: number): boolean {
+  const { kind, output } = failureOf(task);
+  return (
+    kind === "crash" && output === undefined && nowMs - Date.parse(task.updatedAt) < OUTPUT_MS_MAX
+  );
+}
+
+/** The last task's log may not have arrived, so that of an earlier one stands in for it. */
+function causesOf(
+  { snapshot, nowMs }: Trial,
+  service: Service,
+  failed: readonly Task[],
+): readonly KeptCause[] {
+  const own = diagnoser(
+    snapshot,
+    nowMs,
+  )(service).causes.filter(
+    ({ kind, taskIDs }) => kind !== "rolled-back" && failed.some(({ id }) => taskIDs.includes(id)),
+  );
+  const causes = own.length > 0 ? own : failed.slice(-1).map(failureOf);
+  const earlier = causes.some(({ output }) => output)
+    ? undefined
+    : failed.map(logOf).findLast(Boolean);
+  return causes.map(({ problem, fix, output }, at) => ({
+    problem,
+    fix,
+    ...defined({ output: output ?? (at === 0 ? earlier : undefined) }),
+  }));
 }
 
 function reasonOf(trial: Trial, { snapshot, service, slots }: Subject, pauses: boolean) {
-  const { state, failedTasks, awaitedTask, completedAt = "" } = service.updateStatus ?? {};
+  const { state, failedTasks, awaitedTask } = service.updateStatus ?? {};
   if (isJob(service.spec)) {
     const hasEnded = deployStateOf(snapshot, service, { causes: [] }, trial.nowMs) === "failed";
     return hasEnded ? "the job has failed" : undefined;
@@ -61,8 +104,7 @@ function reasonOf(trial: Trial, { snapshot, service, slots }: Subject, pauses: b
   if (isPaused && canaryWaitOf(service) !== undefined) return "its canary has failed";
   if (isPaused && pauses && failedTasks !== undefined) return "a failure has paused its update";
   const { failureAction, maxFailureRatio = 0 } = configOf(service);
-  if (failureAction === "continue" || trial.nowMs - Date.parse(completedAt) > PROVEN_AFTER_MS)
-    return undefined;
+  if (failureAction === "continue") return undefined;
   const reasons = slots.flatMap((slot) => reasonInSlot(trial, service, slot) ?? []);
   return reasons.length > maxFailureRatio * slots.length ? reasons[0] : undefined;
 }

@@ -1,4 +1,5 @@
 /** Makes all writes of a deploy in one transaction. Each passes the checks of its own path. Pure except for that transaction. */
+
 import { defined } from "../../base/data/defined.ts";
 import { InvalidParameterError } from "../../base/errors.ts";
 import type { Service, ServiceSpec } from "../../shared/cluster/objects.ts";
@@ -16,6 +17,7 @@ import type { Snapshot, Transaction } from "../store/store.ts";
 import { changedSettings } from "./changed-settings.ts";
 import type { PlannedService } from "./plan-answer.ts";
 import { servicesOfStack } from "./running-release.ts";
+import { runsAtWrite } from "./single-runs.ts";
 import { writeNetwork } from "./stack-networks.ts";
 import type { DeployRequest } from "./stack-request.ts";
 import { otherFilesRefusals, refuseOtherMode, sharedMountRefusals } from "./stack-rules.ts";
@@ -25,11 +27,11 @@ import {
   needsRetry,
   type Plan,
   refusalsOf,
+  refusalText,
   withCurrentPayloads,
   writeEach,
   writePayload,
 } from "./stack-writes.ts";
-import { runsAtWrite } from "./staying.ts";
 
 /** A request, with what the manager has looked up before the transaction. */
 export interface Deploy extends DeployRequest {
@@ -76,7 +78,7 @@ export function planDeploy(tx: Transaction, deploy: Deploy): Plan {
           ...writeEach(tx, stored, specs, (spec, service) => {
             services.push(writeService(tx, deploy, spec, service));
             if (service && deploy.logins[spec.name] === "") removeLogin(tx, service.id);
-          }),
+          }).map(refusalText),
           ...sharedMountRefusals(specs, left),
         ];
   const Services = byName([

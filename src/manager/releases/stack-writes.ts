@@ -50,11 +50,15 @@ export function asRelease(tx: Transaction, { answer, written }: Plan): CommitAns
   return { ...answer, Release: number, IsNew: number !== last?.number };
 }
 
-export function touchedIn({ Services }: PlanAnswer): readonly string[] {
+export function touchedIn({ Services }: Pick<PlanAnswer, "Services">): readonly string[] {
   return Services.filter(({ Action }) => WRITES.has(Action)).map(({ Name }) => Name);
 }
 
-function giveDefaults(tx: Transaction, written: Plan["written"], names: ReadonlySet<string>): void {
+export function giveDefaults(
+  tx: Transaction,
+  written: Pick<Written, "stack" | "earlier" | "choices">,
+  names: ReadonlySet<string>,
+): void {
   for (const [name, service] of servicesOfStack(tx, written.stack)) {
     if (!names.has(name)) continue;
     const stored = written.earlier.get("service", service.id);
@@ -68,6 +72,11 @@ export function hasChanges(services: readonly PlannedService[]): boolean {
   return services.some(({ Action }) => WRITES.has(Action) && Action !== "run");
 }
 
+export interface RefusedService {
+  readonly service: string;
+  readonly reason: string;
+}
+
 /**
  * Writes each spec, and returns the refusals. The services first give up the ports and labels that change. So each write is
  * checked against the others' new specs, and a port or a host name can pass between two of them.
@@ -77,7 +86,7 @@ export function writeEach(
   stored: ReadonlyMap<string, Service>,
   specs: readonly ServiceSpec[],
   write: (spec: ServiceSpec, service: Service | undefined) => void,
-): readonly string[] {
+): readonly RefusedService[] {
   for (const spec of specs) {
     const service = stored.get(spec.name);
     if (service !== undefined) tx.put("service", withoutOldClaims(service, spec));
@@ -85,14 +94,19 @@ export function writeEach(
   // A conflict is then the newcomer's.
   const inOrder = specs.toSorted((a, b) => Number(stored.has(b.name)) - Number(stored.has(a.name)));
   return inOrder
-    .flatMap((spec) =>
-      refusalsOf(`service ${spec.name}`, () => {
+    .flatMap((spec) => {
+      const reason = reasonAgainst(() => {
         const service = stored.get(spec.name);
         if (service !== undefined) tx.put("service", service);
         write(spec, service && tx.get("service", service.id));
-      }),
-    )
-    .toSorted();
+      });
+      return reason === undefined ? [] : { service: spec.name, reason };
+    })
+    .toSorted((a, b) => a.service.localeCompare(b.service));
+}
+
+export function refusalText({ service, reason }: RefusedService): string {
+  return `service ${service}: ${reason}`;
 }
 
 function withoutOldClaims(service: Service, next: ServiceSpec): Service {
@@ -115,11 +129,17 @@ export function refuse(refusals: readonly string[]): void {
 
 /** Empty if `write` succeeds. */
 export function refusalsOf(object: string, write: () => void): readonly string[] {
+  const reason = reasonAgainst(write);
+  return reason === undefined ? [] : [`${object}: ${reason}`];
+}
+
+function reasonAgainst(write: () => void): string | undefined {
   try {
     write();
-    return [];
+    return undefined;
   } catch (error) {
-    return [refusalOf(object, error)];
+    if (error instanceof WeftError) return messageOf(error);
+    throw error;
   }
 }
 

@@ -4,11 +4,11 @@ import {
   type Service,
   type ServiceSpec,
 } from "../../shared/cluster/objects.ts";
+import { isSameVersion } from "../../shared/cluster/services/same-version.ts";
 import { hasFiles } from "../../shared/cluster/volumes/local-volumes.ts";
 import { withUnnamedVolumes } from "../../shared/cluster/volumes/project-mounts.ts";
 import { releasesOf } from "../store/records/releases.ts";
 import type { Snapshot } from "../store/store.ts";
-import { isSameVersion } from "./running-release.ts";
 
 /**
  * A version that other commands have deployed may have anonymous volumes. A release has moved their files into named

@@ -191,7 +191,7 @@ echo '{"credsStore":"gone","currentContext":"n1"}' > ~/broken/config.json`;
       const { code, stdout } = await run(
         "printf '#!/bin/sh\\necho no database; exit 3\\n' > work; weft deploy",
       );
-      assert.match(stdout, /notes_worker (is failing|has a warning)[^]*no database/);
+      assert.match(stdout, /notes_worker has failed:[^]*no database/);
       assert.match(
         stdout,
         /Release 4 has failed: notes_worker: .*\nThe services are back at release 3/,

@@ -1,8 +1,11 @@
 /** `weft releases` */
+
 import { NotFoundError } from "../../../base/errors.ts";
 import { plainText } from "../../../base/text/plain-text.ts";
+import { shortList } from "../../../base/text/short-list.ts";
 import type { ReleaseAnswer } from "../../../daemon/api/weft/stacks/stack-answers.ts";
 import type { Command } from "../command.ts";
+import { keptCauseLines } from "../failure-text.ts";
 import {
   choiceOf,
   MANAGER_HOST_OPTION,
@@ -24,7 +27,7 @@ export const releasesCommand: Command = {
   summary: "List a stack's releases, and mark the one that runs",
   operands: "STACK",
   description: [
-    "Each 'weft deploy' or 'weft rollback' that changes a stack is a release. The managers keep the last ten, and the last good one. A star marks the one that runs. Works on every manager.",
+    "Each 'weft deploy' or 'weft rollback' that changes a stack is a release. The managers keep the last ten, and the last good one. A star marks the one that runs. If the last one has failed, its error follows. Works on every manager.",
   ],
   options: OPTIONS,
   examples: ["weft releases shop"],
@@ -55,16 +58,25 @@ export function releaseTable(releases: readonly ReleaseAnswer[]): readonly strin
     ].map((cell) => plainText(cell)),
   );
   const table = align([["RELEASE", "TIME", "USER", "FILES", "COMMIT", "RESULT"], ...rows]);
-  if (releases.some(({ Runs }) => Runs)) return table;
-  return [...table, "", "No release runs, because other commands have changed the services."];
+  const kept = releases[0]?.Failure ? keptCauseLines(releases[0].Failure) : [];
+  const mixed = releases.some(({ Runs }) => Runs) ? [] : [NO_RELEASE_RUNS];
+  return [table, mixed, kept]
+    .flatMap((block) => (block.length === 0 ? [] : ["", ...block]))
+    .slice(1);
 }
 
-function resultText({ Number: number, Result, Repeats, Reason, Failure, Canary }: ReleaseAnswer) {
+const NO_RELEASE_RUNS =
+  "No release runs as a whole. A service has stayed in an undo, or other commands have changed it.";
+
+function resultText(release: ReleaseAnswer): string {
+  const { Number: number, Result, Repeats, Reason, Failure, Recovered, Canary } = release;
+  const stayed = Failure?.IsUndone ? Failure.Stayed.map(({ Service }) => Service) : [];
   const notes = [
     number === 0 && "before the first 'weft deploy'",
     Repeats !== undefined && `rollback to ${Repeats}`,
     Canary !== undefined && `${Canary} waits for 'weft promote'`,
-    Failure?.IsUndone && "undone",
+    Failure?.IsUndone && (stayed.length === 0 ? "undone" : `undone except ${shortList(stayed)}`),
+    Recovered && "recovered",
   ];
   return [Result, ...notes].filter(Boolean).join(", ") + (Reason ? ` (${Reason})` : "");
 }

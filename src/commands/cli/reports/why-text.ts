@@ -91,7 +91,10 @@ export function describeCause({
   Output,
   Fix,
   Checked,
-}: WhyCause): readonly string[] {
+}: Pick<
+  WhyCause,
+  "Severity" | "Problem" | "Where" | "Output" | "Fix" | "Checked"
+>): readonly string[] {
   const lines = [
     `  ${Severity === "failing" ? "Problem:" : "Warning:"} ${Problem}`,
     ...(Where === undefined ? [] : [`  Tasks:   ${Where}`]),

@@ -16,6 +16,8 @@ export interface Wait {
   readonly report: (line: string) => void;
   /** Gets each answer, with that line. */
   readonly watch?: (answer: WhyAnswer, line: string) => void;
+  /** Returns a reason if the wait should end at this answer. */
+  readonly givesUp?: (answer: WhyAnswer) => string | undefined;
 }
 
 export interface Result {
@@ -36,7 +38,8 @@ interface Verdict {
  * Resolves with the last answer and the exit status. Rejects if the first question fails, as on a worker, or if the name
  * is gone. The wait outlasts other failures, such as a restart of the daemon.
  */
-export async function awaitVerdict({ ask, limitMs, clock, report, watch }: Wait): Promise<Result> {
+export async function awaitVerdict(wait: Wait): Promise<Result> {
+  const { ask, limitMs, clock, report, watch, givesUp } = wait;
   const endMs = clock.monotonic() + limitMs;
   const judge = new DeployJudge();
   let answer = await askWithOutput(ask, clock);
@@ -44,6 +47,8 @@ export async function awaitVerdict({ ask, limitMs, clock, report, watch }: Wait)
   report(verdict.text);
   watch?.(answer, verdict.text);
   while (!verdict.isFinal && clock.monotonic() < endMs) {
+    const reason = givesUp?.(answer);
+    if (reason !== undefined) return { answer, status: verdict.status, reason };
     await clock.sleep(PAUSE_MS);
     const before = verdict.text;
     try {

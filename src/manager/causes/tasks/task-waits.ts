@@ -1,13 +1,19 @@
 /** The waits of a task between its assignment and its start. The allocator and the scheduler name earlier waits. */
 
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
-import { SILENT_WAIT_MS, type StartStep, type Task } from "../../../shared/cluster/objects.ts";
-import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import {
+  isUnderWay,
+  SILENT_WAIT_MS,
+  type StartStep,
+  type Task,
+} from "../../../shared/cluster/objects.ts";
+import { isHealthy, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { dueMsOf } from "../../orchestrator/slots/restart-counts.ts";
-import type { Cause } from "../cause.ts";
+import { type Cause, cause } from "../cause.ts";
 import { isHarmful } from "../judgement.ts";
 import { merged, type Subject, type TaskCause } from "../subject.ts";
 import { logServerFix } from "./start-fixes.ts";
+import { failedCheck } from "./task-failure.ts";
 
 const AWAITED: Readonly<Record<StartStep, string>> = {
   files: "its secrets and configs",
@@ -54,9 +60,38 @@ function awaitedBy(task: Task, nowMs: number): string | undefined {
 }
 
 /** Leaves out tasks that another cause names. An ordinary wait is a remark. */
-export function waitCauses({ wanted, nowMs }: Subject, known: readonly Cause[]): readonly Cause[] {
+export function waitCauses(subject: Subject, known: readonly Cause[]): readonly Cause[] {
+  const { wanted, nowMs } = subject;
   const named = new Set(known.filter(isHarmful).flatMap(({ taskIDs }) => taskIDs));
-  return merged(wanted, (task) => (named.has(task.id) ? undefined : waitCause(task, nowMs)));
+  return [
+    ...merged(wanted, (task) =>
+      named.has(task.id) ? undefined : (checkWait(task) ?? waitCause(task, nowMs)),
+    ),
+    ...outageRemarks(subject),
+  ];
+}
+
+const WAIT = { kind: "waiting", severity: "warning", harm: "none", fix: "" } as const;
+
+/** A slow version is never stopped, so the user has to see why its check fails. */
+function checkWait(task: Task): TaskCause | undefined {
+  const check = task.status.state === "starting" ? failedCheck(task) : undefined;
+  if (check === undefined) return undefined;
+  return {
+    ...WAIT,
+    problem: [`the task waits, because ${check.problem}`, ...(check.output?.lines ?? [])].join(
+      ": ",
+    ),
+  };
+}
+
+/** An update that has stopped the last old task leaves the clients without one. */
+function outageRemarks({ snapshot, service, wanted, nowMs }: Subject): readonly Cause[] {
+  const isSlow = (task: Task) =>
+    task.status.state === "starting" && (checkWait(task) ?? waitOf(task, nowMs)) !== undefined;
+  if (!isUnderWay(service.updateStatus) || !wanted.some(isSlow)) return [];
+  const serves = snapshot.tasksOfService(service.id).some(isHealthy);
+  return serves ? [] : [cause({ ...WAIT, problem: "no task serves meanwhile" })];
 }
 
 function waitCause(task: Task, nowMs: number): TaskCause | undefined {

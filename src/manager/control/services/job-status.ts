@@ -30,8 +30,9 @@ export function nextJobStatus(
   service: Service,
   { spec, now, isRollback }: JobWrite,
 ): JobStatus | undefined {
-  const { jobStatus, spec: before } = service;
-  if (jobStatus === undefined) return undefined;
+  if (service.jobStatus === undefined) return undefined;
+  const { isSkipped: _isSkipped, ...jobStatus } = service.jobStatus;
+  const before = service.spec;
   const again = { jobIteration: jobStatus.jobIteration + 1, lastExecution: now };
   if (!isScheduled(spec)) return again;
 

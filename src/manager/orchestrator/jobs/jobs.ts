@@ -42,11 +42,12 @@ export function* jobStep(
   const rules = isGlobal ? globalRules(context, []) : replicatedRules(context);
   const tasks = failoverStep(context, known, rules);
   const current = tasks.filter((task) => isOfLatestRun(context, task));
+  const isSkipped = context.service.jobStatus?.isSkipped === true;
   const mayFinish = (task: Task) =>
     isInPhase(task, "starting", "running") &&
     task.desiredState === "running" &&
     !rules.mustLeave(task) &&
-    (allowsOverlap(context.service) || isRepeatedUnchanged(context, task));
+    (isSkipped || allowsOverlap(context.service) || isRepeatedUnchanged(context, task));
   const past = tasks
     .filter((task) => !isOfLatestRun(context, task))
     .map((task) => (mayFinish(task) ? task : retired(task)));
@@ -58,7 +59,7 @@ export function* jobStep(
   ];
   yield;
   const begin = isGlobal ? beginOnNodes : beginSlots;
-  const begun = isBetweenRuns(context.service) ? [] : begin(context, repaired);
+  const begun = isSkipped || isBetweenRuns(context.service) ? [] : begin(context, repaired);
   return startStep(context, [...repaired, ...begun], rules);
 }
 

@@ -48,6 +48,7 @@ export function waitingTasks(snapshot: Snapshot, service: Service) {
 
 /** Only tasks of the present spec count, so that an update follows those of its dependencies. */
 function stateOf(snapshot: Snapshot, service: Service) {
+  if (service.jobStatus?.isSkipped) return "ready";
   const { mode, taskTemplate } = service.spec;
   const nodeOf = ({ nodeID }: Task) => snapshot.get("node", nodeID ?? "");
   const tasks = snapshot

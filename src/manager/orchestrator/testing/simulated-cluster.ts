@@ -47,7 +47,7 @@ const TURNS_MAX = 100_000;
 export class SimulatedCluster {
   readonly clock = new FakeClock();
   readonly store: Store = createMemoryStore({ clock: this.clock });
-  /** The final state of tasks with this image. By default they run. */
+  /** The final state of tasks with this image, or with this first argument. By default they run. */
   readonly fates = new Map<string, TaskState>();
   /** The sockets of tasks with this image. Other tasks report none. */
   readonly listening = new Map<string, Listening>();
@@ -283,7 +283,7 @@ export class SimulatedCluster {
   #next(task: Task): TaskState | undefined {
     const node = this.store.view().get("node", task.nodeID ?? "");
     const { state } = task.status;
-    const { image } = task.spec.containerSpec;
+    const { image, args = [] } = task.spec.containerSpec;
     if (node?.status.state !== "ready" || isTerminal(state)) return undefined;
     if (!isTaskStateAtLeast(state, "assigned") || this.slow.has(node.id)) return undefined;
     const desired = this.requested(task);
@@ -299,7 +299,8 @@ export class SimulatedCluster {
     if (state !== "ready" && listening === undefined) return undefined;
     const mayRun = task.orchestration?.awaitedPorts?.mayRun === true;
     const isKept = !mayRun && missedPorts(task, listening).length > 0;
-    if (state !== "running" && !isKept) return this.fates.get(image) ?? "running";
+    if (state !== "running" && !isKept)
+      return this.fates.get(args[0] ?? "") ?? this.fates.get(image) ?? "running";
     if (state === "ready") return "starting";
     return sameValue(listening, task.status.findings?.listening) ? undefined : state;
   }

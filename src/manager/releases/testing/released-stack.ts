@@ -82,15 +82,15 @@ export class ReleasedStack {
   }
 
   /** Does not wait. */
-  commitRollback(number?: number): Promise<CommitAnswer> {
+  commitRollback(number?: number, isForced = false): Promise<CommitAnswer> {
     return this.#commit((tx, now) =>
-      planRollback(tx, { stack: "shop", user: "ada", now, ...defined({ number }) }),
+      planRollback(tx, { stack: "shop", user: "ada", isForced, now, ...defined({ number }) }),
     );
   }
 
   /** Waits for a minute, and returns the plan. */
-  async rollBack(number?: number): Promise<readonly string[]> {
-    const { Services } = await this.commitRollback(number);
+  async rollBack(number?: number, isForced = false): Promise<readonly string[]> {
+    const { Services } = await this.commitRollback(number, isForced);
     await this.wait(60);
     return Services.map(({ Name, Action }) => `${Name} ${Action}`);
   }

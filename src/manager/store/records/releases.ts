@@ -1,21 +1,23 @@
 /** The releases of stacks. Each one is a hidden secret, and has no secret's value and no registry login. */
 
+import { defined } from "../../../base/data/defined.ts";
 import { onceForEach } from "../../../base/data/memo.ts";
-import type {
-  FileTarget,
-  PayloadKind,
-  Secret,
-  ServiceSpec,
+import {
+  type FileTarget,
+  type PayloadKind,
+  type Secret,
+  type ServiceSpec,
 } from "../../../shared/cluster/objects.ts";
+import { sameValue } from "../../../shared/cluster/same-value.ts";
 import { packPartOf } from "../../../shared/cluster/tasks/packs.ts";
-import type { Snapshot, Transaction } from "../store.ts";
+import { type Snapshot, type Transaction } from "../store.ts";
 import { contentOf, HIDDEN_PREFIX, putRecord, recordID } from "./hidden-secrets.ts";
 
 const PREFIX = `${HIDDEN_PREFIX}release~`;
 /** The releases of a stack that the store keeps. The last good one stays in addition. */
 export const RELEASES_KEPT = 10;
 
-/** Writer: the API creates it, and the leader's release keeper gives it its result. */
+/** Writer: a deploy or a rollback creates it, and the leader's release keeper gives it its result. */
 export interface Release extends ReleaseOrigin {
   readonly stack: string;
   /** From 1 for each stack. Release 0 is the stack as other commands had deployed it before. */
@@ -26,6 +28,8 @@ export interface Release extends ReleaseOrigin {
   /** By the service's name. */
   readonly choices: Readonly<Record<string, readonly Choice[]>>;
   readonly state: ReleaseState;
+  /** Only in a stack's last release: the services whose present version has not worked yet, with the last one that has. */
+  readonly unproven?: readonly ServiceChange[];
 }
 
 /** A file's setting that has Docker's default value. A spec omits it, but it counts before the defaults of a release. */
@@ -42,22 +46,23 @@ export interface ReleaseOrigin {
   readonly repeats?: number;
 }
 
+/** Each state but `under way` is final. */
 export type ReleaseState =
-  | { readonly kind: "under way"; readonly way: WayBack }
   | {
-      readonly kind: "good";
-      readonly at: string;
-      /** Present in its first minutes, because a program may need longer to crash than its update was monitored. */
-      readonly way?: WayBack;
+      readonly kind: "under way";
+      readonly way: WayBack;
+      /** The services that a rollback has not given their earlier versions. */
+      readonly stayed?: readonly Stay[];
     }
+  | { readonly kind: "good"; readonly at: string }
   | {
       readonly kind: "failed";
       readonly at: string;
       readonly failure: Failure;
       readonly isUndone: boolean;
       readonly stayed: readonly Stay[];
-      /** Present while the services are as the release has written them, and so may still recover. */
-      readonly way?: WayBack;
+      /** It was not undone, and all its services worked when the next release began. So a rollback may return to it. */
+      readonly hasRecovered?: true;
     }
   | {
       readonly kind: "replaced";
@@ -68,32 +73,48 @@ export type ReleaseState =
 
 /** The writes that undo a release. */
 export interface WayBack {
-  /** The services that decide the result, and those that the release has removed. */
+  /** The services that the release has written or removed. They alone decide its result. */
   readonly services: readonly ServiceChange[];
-  /** The versions of secrets and configs that were current before. A later one of the same name counts. */
+  /** The versions of secrets and configs that the release has replaced. */
   readonly payloads: readonly { readonly kind: PayloadKind; readonly id: string }[];
 }
 
 export interface ServiceChange {
   readonly name: string;
-  /** `absent`: the release has added the service. `nothing`: the stack is new, or the service did not work before either. */
+  /** The last version that has worked. `absent`: the release has added the service. `nothing`: no version has worked. */
   readonly before: ServiceSpec | "absent" | "nothing";
+  /** The service has worked while its release waited long for others. Its later crashes do not fail the release. */
+  readonly hasPassed?: true;
 }
 
 export interface Failure {
   readonly service: string;
-  /** As "its new version has failed 3 times in a row". */
+  /** As "it has failed 3 times in a row". */
   readonly reason: string;
   /** The task that has failed last. */
   readonly task?: { readonly id: string; readonly error: string };
+  /** The problems that `weft why` had for that task. The undo may remove the task with its log. */
+  readonly causes?: readonly KeptCause[];
 }
 
-/** A service that an undo does not return to its earlier version. */
-export interface Stay {
-  readonly service: string;
-  /** `new`: it has no earlier version that has worked. `held`: the undo has given it `weft.hold`. */
-  readonly as: "database" | "job" | "new" | "held";
+export interface KeptCause {
+  readonly problem: string;
+  readonly fix: string;
+  /** The last lines of the task's log or of its health check, without its secrets. */
+  readonly output?: { readonly of: string; readonly lines: readonly string[] };
 }
+
+/**
+ * A service that has not got its earlier version.
+ *
+ * - `database`: a new image has run on its stored files.
+ * - `job`: it runs once, and has run.
+ * - `new`: no earlier version has worked.
+ * - `refused`: the earlier version fails the checks of a deploy.
+ */
+export type Stay =
+  | { readonly service: string; readonly as: "database" | "job" | "new" }
+  | { readonly service: string; readonly as: "refused"; readonly reason: string };
 
 /** The kept releases of all stacks, by the stack's name. The oldest comes first. */
 export function releasesIn(snapshot: Snapshot): ReadonlyMap<string, readonly Release[]> {
@@ -105,43 +126,55 @@ export function releasesOf(snapshot: Snapshot, stack: string): readonly Release[
   return releasesIn(snapshot).get(stack) ?? [];
 }
 
-/** Undefined once the release has its final result. */
+/** Undefined once the release has its result. */
 export function wayBackOf({ state }: Release): WayBack | undefined {
-  return "way" in state ? state.way : undefined;
+  return state.kind === "under way" ? state.way : undefined;
+}
+
+/** Whether a rollback may return to the release. */
+export function hasWorked({ state }: Release): boolean {
+  return state.kind === "good" || (state.kind === "failed" && state.hasRecovered === true);
+}
+
+/** The services that the release's undo or its rollback has not returned. */
+export function stayedIn({ state }: Release): readonly Stay[] {
+  return ("stayed" in state && state.stayed) || [];
 }
 
 /** The specs to which a rollback or an undo can return. Their images and configs have to stay. */
 export function keptSpecsIn(snapshot: Snapshot): readonly ServiceSpec[] {
-  return [...releasesIn(snapshot).values()].flat().flatMap((release) => {
-    const way = wayBackOf(release);
-    if (way === undefined) return release.state.kind === "good" ? release.specs : [];
-    return [...release.specs, ...earlierSpecsOf(way)];
-  });
+  return [...releasesIn(snapshot).values()].flatMap((releases) =>
+    releases.flatMap((release) => [
+      ...(hasWorked(release) || (release === releases.at(-1) && !isUndone(release))
+        ? release.specs
+        : []),
+      ...[...(wayBackOf(release)?.services ?? []), ...(release.unproven ?? [])]
+        .map(({ before }) => before)
+        .filter((before) => typeof before === "object"),
+    ]),
+  );
 }
 
-/** The versions that a rollback or an undo needs. A rollback takes the present secrets, so only an undo needs old ones. */
+export function isUndone({ state }: Release): boolean {
+  return state.kind === "failed" && state.isUndone;
+}
+
+/** The versions that a rollback or an undo needs. Both take the current secrets, which an undo first gives their earlier content. */
 export function keptPayloadsIn(snapshot: Snapshot, kind: PayloadKind): readonly string[] {
   const ways = [...releasesIn(snapshot).values()].flat().flatMap((each) => wayBackOf(each) ?? []);
-  const containersOf = (specs: readonly ServiceSpec[]) =>
-    specs.map(({ taskTemplate }) => taskTemplate.containerSpec);
-  const kept = containersOf(keptSpecsIn(snapshot));
   const replaced = ways.flatMap(({ payloads }) => payloads.map(({ id }) => id));
-  if (kind === "config")
-    return [...replaced, ...kept.flatMap(({ configs = [] }) => configs.map((one) => one.configID))];
-  const secrets = [
-    ...containersOf(ways.flatMap(earlierSpecsOf)).flatMap(({ secrets = [] }) => secrets),
-    ...kept.flatMap(({ secrets = [] }) => secrets.filter(isProjectPart)),
-  ];
-  return [...replaced, ...secrets.map(({ secretID }) => secretID)];
+  const mounted = keptSpecsIn(snapshot).flatMap(({ taskTemplate }): readonly string[] => {
+    const { configs = [], secrets = [] } = taskTemplate.containerSpec;
+    return kind === "config"
+      ? configs.map(({ configID }) => configID)
+      : secrets.filter(isProjectPart).map(({ secretID }) => secretID);
+  });
+  return [...replaced, ...mounted];
 }
 
 /** Whether the secret is a part of a project's directory. The parts fit only together, so a rollback restores them all. */
 export function isProjectPart({ file }: { readonly file?: FileTarget }): boolean {
   return packPartOf(file?.name ?? "") !== undefined;
-}
-
-function earlierSpecsOf({ services }: WayBack): readonly ServiceSpec[] {
-  return services.map(({ before }) => before).filter((before) => typeof before === "object");
 }
 
 export function isReleaseRecord({ spec }: Pick<Secret, "spec">): boolean {
@@ -152,7 +185,7 @@ export function isReleaseRecord({ spec }: Pick<Secret, "spec">): boolean {
 export function putRelease(tx: Transaction, release: Release): void {
   putRecord(tx, nameOf(release), release);
   const releases = releasesOf(tx, release.stack);
-  const lastGood = releases.findLast(({ state }) => state.kind === "good");
+  const lastGood = releases.findLast(hasWorked);
   for (const old of releases.slice(0, -RELEASES_KEPT)) if (old !== lastGood) deleteRelease(tx, old);
 }
 
@@ -165,9 +198,26 @@ function nameOf({ stack, number }: Release): string {
 }
 
 const releasesAmong = onceForEach((secrets: readonly Secret[]) => {
-  const releases = secrets.filter(isReleaseRecord).map((secret) => contentOf(secret) as Release);
+  const releases = secrets.filter(isReleaseRecord).map((secret) => migrated(contentOf(secret)));
   return Map.groupBy(
     releases.sort((a, b) => a.number - b.number),
     ({ stack }) => stack,
   );
 });
+
+/** Release 0.9.0 keeps the way back in a release with a result, and its undo puts services on hold. */
+const migrated = onceForEach((content: object): Release => {
+  const release = content as Release;
+  if (release.state.kind === "under way" || release.state.kind === "replaced") return release;
+  const { way, ...state } = release.state as typeof release.state & { readonly way?: WayBack };
+  if (state.kind === "good") return { ...release, state };
+  const stayed = state.stayed.filter(({ as }: { readonly as: string }) => as !== "held");
+  return { ...release, state: { ...state, stayed }, ...defined({ unproven: way?.services }) };
+});
+
+/** Several projects may deploy into one stack. Releases of one project have the same files, or a service in common. */
+export function isOfSameProject(one: Release, other: Release): boolean {
+  const isFirstState = one.number === 0 || other.number === 0;
+  if (isFirstState || sameValue(one.files.toSorted(), other.files.toSorted())) return true;
+  return one.specs.some(({ name }) => other.specs.some((spec) => spec.name === name));
+}

@@ -177,6 +177,8 @@ export interface JobStatus {
   /** Each change of the service increases it. All of the job's tasks run again in each iteration. */
   readonly jobIteration: number;
   readonly lastExecution: string;
+  /** The stack has gone back to this version. The iteration starts no task, and counts as complete. */
+  readonly isSkipped?: true;
   /** Present with `weft.schedule`. A change of the service then begins no iteration, unless it is forced. */
   readonly schedule?: ScheduleStatus;
   readonly lastSuccess?: RunSuccess;

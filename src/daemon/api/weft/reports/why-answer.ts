@@ -29,6 +29,8 @@ export interface WhyService {
   readonly Remarks?: readonly string[];
   /** By remark, the fix for a user who has not intended it. */
   readonly Advice?: Readonly<Record<string, string>>;
+  /** The remarks that say what its tasks wait for. */
+  readonly Waits?: readonly string[];
   /** The state of its last deploy. */
   readonly Deploy: DeployState;
   /** Set if its last change is a rollback. */

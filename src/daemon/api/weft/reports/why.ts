@@ -45,7 +45,7 @@ export function getWhy({ context, query }: ApiCall): Answer {
   const body: WhyAnswer = {
     Services: services
       .map((service) => {
-        const { condition, summary, restarts, causes, remarks, advice } = diagnose(service);
+        const { condition, summary, restarts, causes, remarks, advice, waits } = diagnose(service);
         return {
           ID: service.id,
           Name: service.spec.name,
@@ -54,7 +54,7 @@ export function getWhy({ context, query }: ApiCall): Answer {
           Restarts: restarts,
           ...defined({ Scaling: scalingLines(service) }),
           Causes: causes.map(encode),
-          ...present({ Remarks: remarks }),
+          ...present({ Remarks: remarks, Waits: waits }),
           ...defined({
             Advice: advice.size > 0 ? Object.fromEntries(advice) : undefined,
             Rollback: rollbackOf(service),

@@ -46,14 +46,24 @@ function endOf({ state }: Release, releases: readonly Release[]): Partial<Releas
     case "good":
       return { EndedAt: state.at };
     case "failed": {
-      const { service, reason, task } = state.failure;
+      const { service, reason, task, causes } = state.failure;
+      const Causes = causes?.map(({ problem, fix, output }) => ({
+        Problem: problem,
+        Fix: fix,
+        ...defined({ Output: output && { Of: output.of, Lines: output.lines } }),
+      }));
       const Failure = {
         Service: service,
-        ...defined({ TaskID: task?.id, Error: task?.error }),
+        ...defined({ TaskID: task?.id, Error: task?.error, Causes }),
         IsUndone: state.isUndone,
-        Stayed: state.stayed.map((stay) => ({ Service: stay.service, As: stay.as })),
+        Stayed: state.stayed.map((stay) => ({
+          Service: stay.service,
+          As: stay.as,
+          ...(stay.as === "refused" && { Reason: stay.reason }),
+        })),
       };
-      return { EndedAt: state.at, Reason: `${service}: ${reason}`, Failure };
+      const recovery = defined({ Recovered: state.hasRecovered });
+      return { EndedAt: state.at, Reason: `${service}: ${reason}`, Failure, ...recovery };
     }
     case "replaced": {
       const { at: EndedAt, by } = state;

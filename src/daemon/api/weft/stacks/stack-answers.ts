@@ -1,4 +1,5 @@
 /** The request and the answers of `/weft/stacks/NAME`. */
+import type { WhyCause } from "../reports/why-answer.ts";
 
 /** The bodies with which `docker stack deploy` would create or update these objects. */
 export interface PlanRequest {
@@ -24,6 +25,8 @@ export interface PlanRequest {
 export interface RollbackRequest {
   /** By default, the last good release before the one that runs. */
   readonly Number?: number;
+  /** An older image may open stored files too. */
+  readonly Force?: boolean;
   readonly User?: string;
 }
 
@@ -48,10 +51,12 @@ export interface ReleaseAnswer {
   readonly EndedAt?: string;
   /** Why it has failed, or what has replaced it, as a sentence without a full stop. */
   readonly Reason?: string;
-  /** The stack's services have its versions, apart from databases and jobs. At most one release has this. */
+  /** The stack's services have its versions. At most one release has this. */
   readonly Runs?: true;
   /** It is under way only because this service's canary waits for `weft promote`. */
   readonly Canary?: string;
+  /** It has failed, and its services have recovered without a change. */
+  readonly Recovered?: true;
   /** Present if it has failed. */
   readonly Failure?: FailureAnswer;
 }
@@ -61,9 +66,15 @@ export interface FailureAnswer {
   readonly TaskID?: string;
   readonly Error?: string;
   readonly IsUndone: boolean;
-  /** The services that the undo has left as they are. */
-  readonly Stayed: readonly {
-    readonly Service: string;
-    readonly As: "database" | "job" | "new" | "held";
-  }[];
+  /** The problems that `weft why` had for the task. */
+  readonly Causes?: readonly Pick<WhyCause, "Problem" | "Fix" | "Output">[];
+  /** The services that the undo or the rollback has not returned. */
+  readonly Stayed: readonly StayAnswer[];
+}
+
+export interface StayAnswer {
+  readonly Service: string;
+  readonly As: "database" | "job" | "new" | "refused";
+  /** For `refused`. */
+  readonly Reason?: string;
 }

@@ -3,6 +3,7 @@
 import { planRollback, type Rollback } from "../../../../manager/releases/stack-rollbacks.ts";
 import { trialOn } from "../../../../manager/store/trial.ts";
 import {
+  flag,
   optional,
   required,
   struct,
@@ -13,8 +14,9 @@ import { type Answer, type ApiCall, param, readRequest } from "../../request/cal
 import { requireManager } from "../../request/manager.ts";
 import { commit, nowOf } from "./stack-deploys.ts";
 
-export const rollbackRequest = struct("weft.RollbackRequest", {
+const rollbackRequest = struct("weft.RollbackRequest", {
   number: optional("Number", uint64),
+  isForced: required("Force", flag, false),
   user: required("User", text, ""),
 });
 

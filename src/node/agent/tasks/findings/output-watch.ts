@@ -13,10 +13,10 @@ import { type FindingsChange, isAboutCheck } from "../task-status.ts";
 import { lastLines, oneLine } from "./program-output.ts";
 
 /**
- * The Engine has no event for a check that fails during the start. The first look comes after this time, because early
- * failures are normal. Each later pause is twice as long, because the output may differ each time.
+ * The Engine has no event for a check that fails during the start, so the node looks at this interval. After it has reported
+ * a failure, each pause is twice as long, because the output may differ each time.
  */
-export const FIRST_LOOK_MS = 10_000;
+export const FIRST_LOOK_MS = 3_000;
 const PAUSE_MS_MAX = 3_600_000;
 const LOG = { stdout: true, stderr: true, follow: false, timestamps: false };
 /** The lines that are read of a running task. Empty lines are left out, so more are read than are kept. */
@@ -87,11 +87,13 @@ export class OutputWatch {
 
   async #followStart(containerID: string): Promise<void> {
     const { machine, engine, clock, signal } = this.#components;
-    for (let pauseMs = FIRST_LOOK_MS; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
+    for (let pauseMs = FIRST_LOOK_MS; ;) {
       await delay(clock, "failed-check", pauseMs, signal).catch(() => {});
       if (signal.aborted || !machine.assigned || machine.status.state !== "starting") return;
       const container = await engine.inspect(containerID).catch(() => undefined);
       if (container?.health === "starting") await this.#reportCheck(container.failedCheck);
+      if (machine.status.findings?.failedCheck) pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX);
+      else if (container?.health === "healthy") return;
     }
   }
 

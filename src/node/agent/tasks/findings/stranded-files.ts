@@ -2,11 +2,13 @@
  * Finds an image's `VOLUME` whose files a mount above or below it has missed. The Engine puts an anonymous volume at that
  * path, which ends with the task. The node reads the directories, because `PGDATA` or the like may name the mount.
  */
+
 import { readdir } from "node:fs/promises";
 import { posix } from "node:path";
 import { failHard } from "../../../../base/assert.ts";
 import { type Clock, delay } from "../../../../base/clock.ts";
 import type { Task, TaskStatus } from "../../../../shared/cluster/objects.ts";
+import { isTemporaryPath } from "../../../../shared/cluster/volumes/temporary-paths.ts";
 import { targetOf, writtenMountsOf } from "../../../../shared/cluster/volumes/twin-tasks.ts";
 import type { ContainerState, Engine } from "../../../engine/engine.ts";
 import type { FindingsChange } from "../task-status.ts";
@@ -80,7 +82,7 @@ export function suspectsOf(
   return imageVolumes.flatMap((declared) => {
     const path = posix.resolve("/", declared);
     const source = mountSources[path];
-    if (source === undefined || mounted.includes(path)) return [];
+    if (source === undefined || mounted.includes(path) || isTemporaryPath(path)) return [];
     const within = (target: string) => target.startsWith(`${path}/`);
     const below = written.filter(within);
     const isMissed =

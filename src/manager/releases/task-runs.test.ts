@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { TASK_ERRORS } from "../../shared/cluster/stored-texts.ts";
 import { makeTask, type TaskInit } from "../../shared/cluster/testing/factories.ts";
-import { mayHaveRun } from "./staying.ts";
+import { mayHaveRun } from "./task-runs.ts";
 
 const STOPPED = { nodeID: "n1", desiredState: "shutdown" } as const;
 const CONTAINER = { containerStatus: { containerID: "c1" } };
