@@ -8,7 +8,7 @@ import { shortList } from "../../base/text/short-list.ts";
 import type { WhyAnswer, WhyService } from "../../daemon/api/weft/reports/why-answer.ts";
 import type { ReleaseAnswer, StackAddress } from "../../daemon/api/weft/stacks/stack-answers.ts";
 import type { CommitAnswer } from "../../manager/releases/plan-answer.ts";
-import { addressLines } from "../deploy/address-text.ts";
+import { addressLines, openPortWarnings } from "../deploy/address-text.ts";
 import { progressLines } from "../deploy/deploy-text.ts";
 import { ProgressView } from "../deploy/progress-view.ts";
 import { askDaemon } from "./ask-daemon.ts";
@@ -194,6 +194,7 @@ async function printAddresses(name: string, host: string | undefined, stack: str
       `${pathOf(stack)}/addresses`,
     )) as readonly StackAddress[];
     if (addresses.length > 0) print(["", "Addresses:", ...addressLines(addresses)]);
+    warn(openPortWarnings(addresses));
   } catch (error) {
     warn(`${name}: the addresses are unknown: ${plainText(messageOf(error))}\n`);
   }

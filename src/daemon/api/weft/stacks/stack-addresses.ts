@@ -1,9 +1,11 @@
 /** `/weft/stacks/NAME/addresses`: where clients reach a stack's host names and published ports. */
 import { defined } from "../../../../base/data/defined.ts";
 import { nodeName } from "../../../../manager/causes/words.ts";
+import { storedMountsOf } from "../../../../manager/orchestrator/placement/stored-files.ts";
 import { chooseCertificate } from "../../../../manager/store/queries/certificate-choice.ts";
 import type { Snapshot } from "../../../../manager/store/store.ts";
 import { LABELS } from "../../../../shared/cluster/labels/label-table.ts";
+import type { PortRange } from "../../../../shared/cluster/objects/task-findings.ts";
 import type { Node, PortConfig, Service } from "../../../../shared/cluster/objects.ts";
 import { type Port, rangesOf, rangeText } from "../../../../shared/cluster/ports/port-ranges.ts";
 import { publishAccess } from "../../../../shared/cluster/ports/publish-labels.ts";
@@ -45,7 +47,10 @@ function urlsOf(snapshot: Snapshot, { spec }: Service, nowMs: number): readonly 
 interface Listener extends Port {
   /** Empty if the node's own address may not answer. */
   readonly host: string;
-  readonly scope?: string;
+  readonly scope: string | undefined;
+  readonly targetPort: number;
+  /** Every client that reaches a node may connect. */
+  readonly isOpen: boolean;
 }
 
 /** Consecutive ports that answer at the same addresses are one range. */
@@ -53,14 +58,31 @@ function portsOf(snapshot: Snapshot, service: Service, own: Node | undefined): r
   const listeners = (service.endpoint?.ports ?? []).flatMap((port) =>
     listenersOf(snapshot, service, port, own),
   );
+  const hasFiles = storedMountsOf(service).length > 0;
   const byPlace = Map.groupBy(listeners, ({ host, scope }) => `${host} ${scope}`);
   return [...byPlace.values()].flatMap((ports) => {
     const { host = "", scope } = ports[0] ?? {};
     return rangesOf(ports).map((range) => ({
       Address: `${host.includes(":") ? `[${host}]` : host}:${rangeText(range)}`,
-      ...defined({ Scope: scope }),
+      ...defined({ Scope: scope, OpenPort: hasFiles ? openPortIn(range, ports) : undefined }),
     }));
   });
+}
+
+/** The range's first open port, as a Compose file has it. */
+function openPortIn(range: PortRange, listeners: readonly Listener[]): string | undefined {
+  const open = listeners.find(
+    ({ isOpen, protocol, port }) =>
+      isOpen && protocol === range.protocol && range.first <= port && port <= range.last,
+  );
+  return (
+    open && `${open.port}:${open.targetPort}${open.protocol === "tcp" ? "" : `/${open.protocol}`}`
+  );
+}
+
+/** Whether a list of networks has half of all addresses or more. A Compose file's 0.0.0.0 is stored as two halves. */
+function isUnrestricted(networks: readonly string[] | undefined): boolean {
+  return networks === undefined || networks.some((network) => /\/[01]$/.test(network));
 }
 
 function listenersOf(
@@ -71,10 +93,15 @@ function listenersOf(
 ): readonly Listener[] {
   const { protocol, publishedPort, targetPort } = port;
   const onNode = (node: Node | undefined, number: number, scope: string): Listener => {
-    const { boundTo = node?.description?.publishDefault } = publishAccess(spec.labels, number);
+    const { allowedSources, boundTo = node?.description?.publishDefault } = publishAccess(
+      spec.labels,
+      number,
+    );
+    const isOpen = isUnrestricted(allowedSources) && isUnrestricted(boundTo);
+    const common = { protocol, port: number, targetPort, isOpen };
     return boundTo === undefined
-      ? { protocol, port: number, host: node?.status.addr ?? "", scope }
-      : { protocol, port: number, host: "", scope: `${scope}, only at ${boundTo.join(", ")}` };
+      ? { ...common, host: node?.status.addr ?? "", scope }
+      : { ...common, host: "", scope: `${scope}, only at ${boundTo.join(", ")}` };
   };
   if (port.publishMode === "host") {
     return snapshot
@@ -90,8 +117,7 @@ function listenersOf(
       });
   }
   if (publishedPort === undefined) return [];
-  return [
-    ...LABELS.floating.of(spec.labels).map((host) => ({ protocol, port: publishedPort, host })),
-    onNode(own, publishedPort, "every node"),
-  ];
+  const everywhere = onNode(own, publishedPort, "every node");
+  const floating = LABELS.floating.of(spec.labels);
+  return [...floating.map((host) => ({ ...everywhere, host, scope: undefined })), everywhere];
 }

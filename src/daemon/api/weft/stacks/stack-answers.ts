@@ -36,6 +36,8 @@ export interface StackAddress {
   readonly Address: string;
   /** For a port: where else it answers, as "every node". */
   readonly Scope?: string;
+  /** For a port of a service with stored files that admits all clients: the entry of `ports` without its address, as "5432:5432". */
+  readonly OpenPort?: string;
 }
 
 /** An item of `/weft/stacks/NAME/releases`, which lists the newest first. It has no value of a spec. */
