@@ -10,11 +10,13 @@ import { processCases } from "./proxy/process-cases.ts";
 import { enterEmptyNamespace } from "./proxy/proxy-host.ts";
 import { requestCases } from "./proxy/request-cases.ts";
 import { spellingCases } from "./proxy/spelling-cases.ts";
+import { versionCases } from "./proxy/version-cases.ts";
 
 describe("the proxy", { skip: whyNot() }, () => {
   before(enterEmptyNamespace);
   describe("requests", () => requestCases());
   describe("overtaken requests", () => overtakenCases());
+  describe("versions", () => versionCases());
   describe("spellings", () => spellingCases());
   describe("certificates", () => certificateCases());
   describe("options", () => optionCases());

@@ -1,5 +1,5 @@
 /** The backends and servers with which one HAProxy process starts. */
-import { BACKEND_KINDS, PASSED } from "./haproxy-tables.ts";
+import { BACKEND_KINDS, BACKENDS, PASSED } from "./haproxy-tables.ts";
 import { COMPRESSED_TYPES } from "./option-rules.ts";
 
 export interface ServerLine {
@@ -8,9 +8,11 @@ export interface ServerLine {
   readonly weight: number;
 }
 
-/** The number of routes that a new process has backends for. Each takes about 30 kB. */
+/** The number of routes that a new process has backends for. Each takes about 55 kB. */
 export function capacityFor(services: number): number {
-  return services < 256 ? 256 : (Math.floor(services / 2_048) + 1) * 2_048;
+  return (
+    [128, 512, 1_024].find((step) => services < step) ?? (Math.floor(services / 2_048) + 1) * 2_048
+  );
 }
 
 /** A server's protocol cannot change, so its name has it: `s3`, with `t` for TLS and `p` for the PROXY protocol. */
@@ -54,9 +56,10 @@ export function processConfig(init: {
     );
   for (let index = 0; index < init.capacity; index++) {
     for (const kind of BACKEND_KINDS) {
-      lines.push(`backend ${kind}${index} from tasks`);
+      const { compresses, repeats } = BACKENDS[kind];
+      lines.push(`backend ${kind}${index} from ${repeats ? "versions" : "tasks"}`);
       lines.push("  use-server %[var(txn.server)] if { var(txn.server) -m found }");
-      if (kind === "c")
+      if (compresses)
         lines.push("  compression algo gzip", `  compression type ${COMPRESSED_TYPES.join(" ")}`);
       lines.push(...serversOf(kind + index));
     }

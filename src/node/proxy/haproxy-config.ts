@@ -18,6 +18,7 @@ import { pathReadings } from "./path-readings.ts";
 import { LATENCY_BOUNDS_MS, type ProxyPorts } from "./proxy.ts";
 import { ambiguityRules, targetRules } from "./target-rules.ts";
 import { proxyProtocolRules, trustedHeaderRules } from "./trust-rules.ts";
+import { repeatingBackendRules, repeatingRules } from "./version-rules.ts";
 
 /** A key of the table `latencies` is the service's index times this, plus the bucket. */
 export const LATENCY_KEY_FACTOR = 100;
@@ -183,6 +184,7 @@ ${forwardingRules(sockets, scheme)}
 
   # gRPC-Web works over HTTP/1.1.
   use_backend g%[var(txn.index)] if { req.fhdr(content-type) -i -m reg '^application/grpc($|[+;])' }
+${repeatingBackendRules()}
   use_backend c%[var(txn.index)] if ${has("compress")}
   use_backend h%[var(txn.index)]
 `;
@@ -206,13 +208,9 @@ function forwardingRules(sockets: Sockets, scheme: keyof ProxyPorts): string {
   return rules.map((rule) => `  http-request ${rule}${condition}\n`).join("");
 }
 
-/** The answers that the proxy gives in a backend count for its service. */
+/** A section of defaults cannot inherit rules, so both have those of `taskRules`. */
 function backendDefaults(directory: string, sockets: Sockets): string {
-  const { ports, source } = sockets;
-  const map = (name: MapName) => mapFile(directory, name);
-  const port = ports.https === undefined || ports.https === 443 ? "" : `:${ports.https}`;
-  const cookie = "weft-slot=%[var(txn.cookie),field(1,|)]; Path=%[var(txn.cookie),field(2,|)]";
-  const connecting = `  source ${source ?? "0.0.0.0"}
+  const connecting = `  source ${sockets.source ?? "0.0.0.0"}
   balance roundrobin
   timeout connect 2s
   timeout server 1h
@@ -226,8 +224,21 @@ defaults connections
   mode tcp
 ${connecting}
 defaults tasks
-  mode http
 ${connecting}
+${taskRules(directory, sockets)}
+defaults versions
+${connecting}
+${taskRules(directory, sockets)}
+${repeatingRules(directory, clientOf(sockets))}`;
+}
+
+/** The answers that the proxy gives in a backend count for its service. */
+function taskRules(directory: string, sockets: Sockets): string {
+  const { ports } = sockets;
+  const map = (name: MapName) => mapFile(directory, name);
+  const port = ports.https === undefined || ports.https === 443 ? "" : `:${ports.https}`;
+  const cookie = "weft-slot=%[var(txn.cookie),field(1,|)]; Path=%[var(txn.cookie),field(2,|)]";
+  return `  mode http
   http-reuse always
   option abortonclose
   retry-on conn-failure empty-response

@@ -11,7 +11,7 @@ import {
   type Server,
   type Tables,
 } from "./desired-tables.ts";
-import { BACKEND_KINDS, mapFile } from "./haproxy-tables.ts";
+import { kindsWithout, mapFile } from "./haproxy-tables.ts";
 import { LoadedCertificates } from "./loaded-certificates.ts";
 import { DECRYPTING } from "./pass-through.ts";
 import {
@@ -203,7 +203,7 @@ export class HAProxyProcess {
     const unused = new Set<number>();
     for (const index of this.#removed) {
       const rows: Row[] = [];
-      for (const kind of BACKEND_KINDS)
+      for (const kind of kindsWithout(tables.absent))
         rows.push(...(await readStatistics(this.#api, kind + index)));
       if (rows.every((row) => row("scur") === "0")) unused.add(index);
     }

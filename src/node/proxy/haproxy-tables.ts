@@ -15,6 +15,8 @@ export const MAPS = [
   "cookies",
   /** `COOKIE/h12` → `s3` */
   "slots",
+  /** A range of points → `s3`. See `shareEntries`. */
+  "shares",
   /** The networks of `ProxySettings.trustHeaders`. */
   "proxies",
   /** The networks of `ProxySettings.trustProxyProtocol`. */
@@ -40,6 +42,8 @@ export type MapName = (typeof MAPS)[number];
 export const FLAGS = {
   allow: "a",
   bound: "b",
+  /** See `ProxyRoute.keepsBrowsers`. */
+  browsers: "k",
   compress: "c",
   default: "d",
   /** Only the daemon reads it: the route is new beside a default service, and has had no task. */
@@ -48,14 +52,32 @@ export const FLAGS = {
   sticky: "s",
   /** The route's `tls` is not `off`. */
   tls: "t",
+  /** Several versions serve. */
+  versions: "v",
   waiting: "w",
 } as const;
 
 /** The flags with which a route refuses some requests. */
 export const LIMITING_FLAGS = [FLAGS.allow, FLAGS.bound, FLAGS.paths] as const;
 
-/** Each route has a backend for HTTP/1.1, one for gRPC, and one that compresses. The index follows the letter. */
-export const BACKEND_KINDS = ["h", "g", "c"] as const;
+/** Each route has one backend of each kind. The index follows the letter. A running process cannot change these settings. */
+export const BACKENDS = {
+  h: { compresses: false, repeats: false },
+  /** For gRPC. */
+  g: { compresses: false, repeats: false },
+  c: { compresses: true, repeats: false },
+  /** These two repeat a request after a 404. */
+  r: { compresses: false, repeats: true },
+  z: { compresses: true, repeats: true },
+} as const;
+export type BackendKind = keyof typeof BACKENDS;
+export const BACKEND_KINDS = Object.keys(BACKENDS) as readonly BackendKind[];
+
+/** The kinds of a process that lacks these maps. */
+export function kindsWithout(absent: ReadonlySet<MapName>): readonly BackendKind[] {
+  return BACKEND_KINDS.filter((kind) => !(BACKENDS[kind].repeats && absent.has("shares")));
+}
+
 /** The backend for the TLS that passes through to the default service. */
 export const PASSED = "passed";
 

@@ -62,6 +62,8 @@ export interface ProxyRoute extends Pick<HttpRoute, "name" | "isDefault" | "opti
   readonly awaited?: true;
   /** The nodes of all live servers may have failed. Requests wait, because they would use up their retries. */
   readonly suspect?: true;
+  /** While several versions serve, a browser's GET requests stay with one server. Its order in `servers` decides which. */
+  readonly keepsBrowsers?: true;
 }
 
 /** The service's ID, and after a dot the name of a further route. */
@@ -82,6 +84,8 @@ export interface ProxyServer {
   readonly slot?: number | string;
   /** Its clients stay with it, although an older task has the same slot. */
   readonly canary?: true;
+  /** One server of each version has it while there are several. After a 404 they get the request, even if they drain. */
+  readonly takesRepeats?: true;
 }
 
 export interface HttpProxy {

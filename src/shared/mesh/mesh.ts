@@ -177,6 +177,8 @@ export interface MeshEndpoint {
   /** For a task of an earlier spec: its `RouteTargets`. Both are absent if they are the service's. */
   readonly httpPort?: number;
   readonly httpTargets?: readonly RouteTarget[];
+  /** In the ingress network, while a service with a route has tasks of several versions. 1 is the oldest. */
+  readonly version?: number;
   /** The node sets it for a draining endpoint that may be dead. Half-open connections are moved to another one. */
   readonly silent?: true;
   /**

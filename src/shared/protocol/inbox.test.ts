@@ -151,9 +151,13 @@ const IN_INGRESS: Required<
   portTargets: ["tcp/8080/80"],
   httpTargets: [{ name: "admin", port: 8443, scheme: "https" }],
   httpPort: 8000,
+  version: 2,
 };
 const IN_OVERLAY: Required<
-  Omit<MeshEndpoint, "ipv6Ports" | "httpPort" | "httpTargets" | "portTargets" | "silent">
+  Omit<
+    MeshEndpoint,
+    "ipv6Ports" | "httpPort" | "httpTargets" | "portTargets" | "silent" | "version"
+  >
 > = {
   ...ENDPOINT,
   state: "starting",

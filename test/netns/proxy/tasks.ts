@@ -16,7 +16,10 @@ const PORT = 8000;
 const WEBSOCKET_GUID = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 let started = 0;
 
-/** Answers with its name. A path can ask for more: /headers, /hold, /stream, /digest, /status/N and /drop. */
+/**
+ * Answers with its name. A path can ask for more: /headers, /hold, /stream, /digest, /status/N and /drop.
+ * Only the tasks whose name begins with NAME have the script /only/NAME.
+ */
 export class Task {
   readonly name: string;
   readonly address = `127.1.${++started >> 8}.${started & 255}`;
@@ -68,7 +71,10 @@ export class Task {
     else if (url === "/stream")
       this.held.push(response.setHeader("content-type", "text/event-stream"));
     else if (url.startsWith("/status/")) response.writeHead(Number(url.slice(8, 11))).end();
-    else if (url === "/digest")
+    else if (url.startsWith("/only/")) {
+      const status = this.name.startsWith(url.split("/")[2] ?? "") ? 200 : 404;
+      response.writeHead(status, { "content-type": "text/javascript" }).end(this.name);
+    } else if (url === "/digest")
       request.pipe(createHash("sha256").setEncoding("hex")).pipe(response);
     else request.resume().on("end", () => response.end(this.name));
   }

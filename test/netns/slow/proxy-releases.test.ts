@@ -12,6 +12,7 @@ import { enterEmptyNamespace } from "../proxy/proxy-host.ts";
 import { requestCases } from "../proxy/request-cases.ts";
 import { slowCases } from "../proxy/slow-cases.ts";
 import { spellingCases } from "../proxy/spelling-cases.ts";
+import { versionCases } from "../proxy/version-cases.ts";
 
 const roots = [];
 for (const release of ["bookworm", "trixie"] as const) {
@@ -28,6 +29,7 @@ for (const { release, skip, root } of roots) {
     if (root === undefined) return;
     describe("requests", () => requestCases(root));
     describe("overtaken requests", () => overtakenCases(root));
+    describe("versions", () => versionCases(root));
     describe("spellings", () => spellingCases(root));
     describe("certificates", () => certificateCases(root));
     describe("options", () => optionCases(root));

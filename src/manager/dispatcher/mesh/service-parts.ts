@@ -33,6 +33,7 @@ import {
 } from "./endpoint-state.ts";
 import { meshPorts, portTargetsOf, publishedTasks, routedPorts } from "./published-ports.ts";
 import { endpointBalance, serviceBalance } from "./service-balance.ts";
+import { versionsOf } from "./task-versions.ts";
 
 /**
  * The service by network ID. Its ports are the present ones. Its endpoints are its tasks from their assignment on. If the
@@ -54,6 +55,7 @@ export function serviceParts(
   const published = publishedTasks(snapshot, tasks, labels, facts);
   const routes = service ? httpRoutesOf(service.spec) : [];
   const targets = targetsOfRoutes(routes);
+  const versions = versionsOf(routes.length > 0 ? tasks : []);
   const keptFromProxy = service && hostPortsOfProxy(service);
   const floating = LABELS.floating.of(labels);
   const parts = new Map<string, MeshService & { readonly endpoints: MeshEndpoint[] }>();
@@ -97,6 +99,7 @@ export function serviceParts(
           ? present({
               ipv6Ports: task.status.ipv6Ports ?? [],
               portTargets: portTargetsOf(task, node, service, routed),
+              version: versions.get(task),
               ...otherTargetsOf(task, targets),
             })
           : {

@@ -25,6 +25,7 @@ import type { TaskSockets } from "../tasks/task-sockets.ts";
 import { httpConnection, httpStream, tlsConnection } from "../testing/connection-states.ts";
 import { FakeNode } from "../testing/fake-node.ts";
 import { addressOf, makeMesh, makeTask } from "../testing/fakes.ts";
+import { LAST_SCRIPTS_MS } from "./leaving-versions.ts";
 import { PROXY_MS_MAX } from "./proxy-link.ts";
 
 let directory: string;
@@ -125,6 +126,53 @@ test("a canary has its share, and a sticky service's tasks their slots", async (
     route()?.servers.map(({ share, slot }) => `${slot}: ${share}`),
     ["1: 0.75", "2: 0.25"],
   );
+});
+
+const ofVersion = (version: number, taskID: string, state: EndpointState = "live") => ({
+  ...remote(taskID, state),
+  version,
+});
+const repeating = () => route()?.servers.flatMap((one) => (one.takesRepeats ? one.address : []));
+
+test("one task of each version takes repeats, and browsers stay unless there is a canary", async () => {
+  const endpoints = [ofVersion(2, "t1"), ofVersion(1, "t2"), ofVersion(1, "t3")];
+  await send(shop({ endpoints }));
+  assert.deepEqual([repeating(), route()?.keepsBrowsers], [["10.0.0.2", "10.0.0.1"], true]);
+  const withCanary = (canaryPercent: number) =>
+    shop({
+      endpoints: endpoints.with(0, { ...ofVersion(2, "t1"), canary: true }),
+      balance: { canaryPercent },
+    });
+  await send(withCanary(10));
+  assert.deepEqual([repeating(), route()?.keepsBrowsers], [["10.0.0.2", "10.0.0.1"], undefined]);
+  await send(withCanary(0));
+  assert.deepEqual(repeating(), []);
+  await send(shop({ endpoints: endpoints.with(0, ofVersion(2, "t1", "starting")) }));
+  assert.deepEqual([repeating(), route()?.keepsBrowsers], [[], undefined]);
+});
+
+test("a version's last task takes repeats for a moment, and only then is its drain confirmed", async () => {
+  const withOld = (...states: readonly EndpointState[]) =>
+    shop({
+      endpoints: [ofVersion(2, "t1"), ...states.map((one, at) => ofVersion(1, `t${at + 2}`, one))],
+    });
+  await send(withOld("live", "live"));
+  await send(withOld("draining", "live"));
+  assert.deepEqual([repeating(), isConfirmed()], [["10.0.0.3", "10.0.0.1"], true]);
+  await send(withOld("draining", "draining"));
+  await pass(LAST_SCRIPTS_MS - 1);
+  await send(withOld("draining", "draining"));
+  assert.deepEqual([repeating(), isConfirmed()], [["10.0.0.3", "10.0.0.1"], false]);
+  assert.equal(node.reporter.lines.includes(`applied ${revision - 1}`), false);
+  await pass(1);
+  assert.deepEqual([repeating(), isConfirmed()], [[], true]);
+});
+
+test("a version's last task takes no repeats if its node may have failed", async () => {
+  await send(shop({ endpoints: [ofVersion(2, "t1"), ofVersion(1, "t2")] }));
+  const suspect = { ...ofVersion(1, "t2", "draining"), suspect: true } as const;
+  await send(shop({ endpoints: [ofVersion(2, "t1"), suspect] }));
+  assert.deepEqual([repeating(), isConfirmed()], [[], true]);
 });
 
 test("an invalid route costs only its own service", async () => {

@@ -18,6 +18,7 @@ import type { InterfaceAddresses } from "../../datapath/index.ts";
 import type { HttpProxy, ProxyView } from "../../proxy/proxy.ts";
 import type { AppliedMesh, FactsOf } from "../facts.ts";
 import { reservedKeys } from "../keeper-link.ts";
+import { LeavingVersions } from "./leaving-versions.ts";
 import { NO_ROUTES, proxyView, routedServices, routesWithoutAddress } from "./proxy-view.ts";
 
 /** The node confirms a revision after this time although its proxy hangs. A drain still waits for the proxy's connections. */
@@ -40,6 +41,7 @@ export interface ProxyLinkComponents {
 export class ProxyLink {
   readonly #components: ProxyLinkComponents;
   readonly #loop: Reconciler;
+  readonly #leaving: LeavingVersions;
   /** The proxy's last view. */
   #view: ProxyView | undefined;
   /** Resolves when the proxy has that view. */
@@ -59,6 +61,7 @@ export class ProxyLink {
       onError: (error) => log.warn("the proxy does not get the routes", { error }),
       clock,
     });
+    this.#leaving = new LeavingVersions(clock, () => this.#onChange());
     facts.watch(["applied", "certificates", "portResults", "description"], () => this.#onChange());
     this.#unsubscribe = proxy.onProblems(() => {
       this.#setProblems();
@@ -99,6 +102,7 @@ export class ProxyLink {
     this.#isStopped = true;
     this.#unsubscribe();
     this.#look?.cancel();
+    this.#leaving.stop();
     return this.#loop.stop();
   }
 
@@ -118,8 +122,10 @@ export class ProxyLink {
     const { facts, proxy, clock, publishDefault } = this.#components;
     const { applied, certificates, portResults } = facts.now;
     if (applied === undefined) return;
+    const { taskIDs: leaving, confirmable } = this.#leaving.follow(applied);
     const known = {
       applied,
+      leaving,
       certificates,
       publishDefault,
       reservedPorts: reservedKeys(portResults),
@@ -140,7 +146,7 @@ export class ProxyLink {
       .then(() => facts.set("proxyCertificates", answers() ? certificates : undefined))
       .catch(failHard);
     this.#setProblems();
-    facts.set("confirmed", applied);
+    facts.set("confirmed", confirmable);
   }
 
   #lookIn(delayMs: number): void {

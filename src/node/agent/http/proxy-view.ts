@@ -10,7 +10,13 @@ import {
   portsOfRoute,
 } from "../../../shared/cluster/routes/http-labels.ts";
 import { targetFor } from "../../../shared/cluster/routes/route-targets.ts";
-import { ingressOf, type MeshService, portKey, usesLastResort } from "../../../shared/mesh/mesh.ts";
+import {
+  ingressOf,
+  type MeshEndpoint,
+  type MeshService,
+  portKey,
+  usesLastResort,
+} from "../../../shared/mesh/mesh.ts";
 import { chooseTasks, sharesOf, slotOf } from "../../../shared/mesh/task-choice.ts";
 import type { NodeCertificates } from "../../../shared/protocol/host-certificates.ts";
 import {
@@ -30,6 +36,8 @@ export const NO_ROUTES: ProxyView = { ports: {}, routes: [] };
 
 export interface ProxyFacts {
   readonly applied: AppliedMesh;
+  /** The IDs of draining tasks that still get repeated requests. */
+  readonly leaving: ReadonlySet<string>;
   /** Keys of the ports that the keeper has, as "tcp/80". */
   readonly reservedPorts: ReadonlySet<string>;
   readonly certificates: NodeCertificates | undefined;
@@ -93,11 +101,16 @@ function routeOf(service: RoutedService, facts: ProxyFacts): ProxyRoute {
   const { serviceID, awaited, http } = service;
   const { self } = facts.applied.view;
   const boundTo = boundToOf(service, facts);
+  const servers = serversOf(service, facts);
+  // A canary's share would depend on the browsers behind one address.
+  const keepsBrowsers =
+    servers.some(({ takesRepeats }) => takesRepeats) &&
+    service.balance?.canaryPercent === undefined;
   return {
     serviceID,
     hosts: http.hosts,
     tls: typeof http.tls === "string" ? http.tls : "secret",
-    servers: serversOf(service, facts.applied.view),
+    servers,
     ...defined({
       name: http.name,
       isDefault: http.isDefault,
@@ -107,7 +120,7 @@ function routeOf(service: RoutedService, facts: ProxyFacts): ProxyRoute {
       boundTo: boundTo && addressesAt(boundTo, facts.interfaces),
       awaited,
     }),
-    ...present({ suspect: usesLastResort(service) }),
+    ...present({ suspect: usesLastResort(service), keepsBrowsers }),
   };
 }
 
@@ -117,12 +130,17 @@ function boundToOf({ http, floating }: RoutedService, { publishDefault }: ProxyF
   return boundTo && withFloating(boundTo, floating);
 }
 
-function serversOf(service: RoutedService, view: MeshView): readonly ProxyServer[] {
+/** The oldest version comes first, so each step of an update moves browsers only towards the new one. */
+function serversOf(service: RoutedService, facts: ProxyFacts): readonly ProxyServer[] {
   const { http, balance } = service;
-  const endpoints = service.endpoints.filter(({ nodeIndex }) => membersOf(view).has(nodeIndex));
+  const { view } = facts.applied;
+  const endpoints = service.endpoints
+    .filter(({ nodeIndex }) => membersOf(view).has(nodeIndex))
+    .sort((a, b) => (a.version ?? 0) - (b.version ?? 0));
   const live = endpoints.filter(({ state }) => state === "live");
   const choice = chooseTasks(balance, live, view.self.index);
   const shares = sharesOf(choice);
+  const repeating = oneOfEachVersion({ ...service, endpoints }, facts);
   return endpoints.flatMap((endpoint): ProxyServer | [] => {
     const target = targetFor(http, endpoint);
     if (target === undefined) return [];
@@ -132,9 +150,36 @@ function serversOf(service: RoutedService, view: MeshView): readonly ProxyServer
       ...defined({ scheme: target.scheme }),
       state: endpoint.state === "live" ? "live" : "draining",
       share: shares.get(endpoint) ?? 0,
+      ...present({ takesRepeats: repeating.has(endpoint) }),
       ...(choice.sticky ? { slot: slotOf(endpoint), ...defined({ canary: endpoint.canary }) } : {}),
     };
   });
+}
+
+/**
+ * The tasks that get a request again after a 404. They also get it after a failed connection, so they should not fail
+ * together. Empty for one version, and for the default service, whose 404s are those of its own servers.
+ */
+function oneOfEachVersion(
+  { http, balance, endpoints }: RoutedService,
+  { applied, leaving }: ProxyFacts,
+): ReadonlySet<MeshEndpoint> {
+  const { index: self } = applied.view.self;
+  const isServing = (one: MeshEndpoint) =>
+    one.version !== undefined &&
+    (one.state === "live" || (leaving.has(one.taskID) && !one.silent && !one.suspect)) &&
+    !(one.canary && balance?.canaryPercent === 0) &&
+    targetFor(http, one) !== undefined;
+  const versions = Map.groupBy(endpoints.filter(isServing), ({ version }) => version);
+  if (versions.size < 2 || http.isDefault) return new Set();
+  const chosen: MeshEndpoint[] = [];
+  for (const tasks of versions.values()) {
+    const task =
+      tasks.find(({ nodeIndex }) => nodeIndex === self) ??
+      tasks.find(({ nodeIndex }) => chosen.every((other) => other.nodeIndex !== nodeIndex));
+    chosen.push(...(task ? [task] : tasks.slice(0, 1)));
+  }
+  return new Set(chosen);
 }
 
 /** The kernel has no route to the tasks of other nodes. */

@@ -216,7 +216,7 @@ function encodeEndpoint(endpoint: SentEndpoint) {
     ...others
   } = endpoint;
   const { addresses6: _addresses6, begun, ipv6Ports = [], portTargets = [], ...more } = others;
-  const { httpPort = 0, httpTargets = [], slot, canary, suspect, ...rest } = more;
+  const { httpPort = 0, httpTargets = [], slot, canary, suspect, version, ...rest } = more;
   noOtherField(rest);
   return {
     taskId,
@@ -233,7 +233,7 @@ function encodeEndpoint(endpoint: SentEndpoint) {
     portTargets: [...portTargets],
     httpPort,
     httpTargets: httpTargets.map(encodeTarget),
-    ...present({ slot, canary, suspect }),
+    ...present({ slot, canary, suspect, version }),
   };
 }
 
@@ -257,7 +257,7 @@ function decodeEndpoint(
     nodeIndex,
     state: (message.state ?? flagged) as EndpointState,
     ...present({ addresses6, taskName, aliases, ipv6Ports }),
-    ...present({ httpPort: message.httpPort || undefined }),
+    ...present({ httpPort: message.httpPort || undefined, version: message.version || undefined }),
     ...present({ httpTargets: message.httpTargets?.map(decodeTarget) }),
     ...present({ begun, portTargets }),
     ...present({ slot: message.slot, canary: message.canary, suspect: message.suspect }),
