@@ -60,6 +60,7 @@ const DATABASE: Table<void> = {
   // With `leave`, a drain leaves the rows behind. operator/drain-round.ts tries both policies.
   "weft.volumes": () => "stay",
   "weft.snapshot": (random) => maybe(random, "pause", "off"),
+  "weft.volumes.shared": (random) => maybe(random, "false"),
   "weft.failover.after": (random) => maybe(random, "2m", "never"),
   "weft.drain.timeout": (random) => maybe(random, "0", "2s"),
   "weft.drain.idle": (random) => maybe(random, "answered", "none"),

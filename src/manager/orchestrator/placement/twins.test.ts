@@ -305,3 +305,14 @@ for (const [image, running] of [
     assert.equal(await runningLater(cluster), running);
   });
 }
+
+test("twins both run if either has weft.volumes.shared", async () => {
+  const sharing = { spec: { labels: { "weft.volumes.shared": "true" } } };
+  for (const labelled of [
+    [sharing, {}],
+    [{}, sharing],
+  ]) {
+    await using cluster = await renamed(...labelled);
+    assert.equal(await runningLater(cluster), "old new");
+  }
+});

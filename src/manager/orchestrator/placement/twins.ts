@@ -12,6 +12,7 @@ import { stackOf } from "../../../shared/cluster/services/start-order.ts";
 import { hasEnded, isInPhase, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { followsVolumes } from "../../../shared/cluster/volumes/local-volumes.ts";
 import {
+  allowsTwins,
   commonMountsOf,
   isDeclaredByBoth,
   twinMountOf,
@@ -136,9 +137,9 @@ function isOlder(one: Service, other: Service): boolean {
 }
 
 function isSharing(one: Service, other: Service): boolean {
-  return Boolean(
-    one.sharesVolumeWith?.includes(other.id) || other.sharesVolumeWith?.includes(one.id),
-  );
+  const shares = (service: Service, { id }: Service) =>
+    allowsTwins(service.spec) || service.sharesVolumeWith?.includes(id) === true;
+  return shares(one, other) || shares(other, one);
 }
 
 function runsBeside(snapshot: Snapshot, service: Service, rival: Service): boolean {

@@ -99,6 +99,14 @@ export const LABELS = {
     example: "live",
     help: "how `weft snapshot` copies its volumes: pause accepts a pause of any length, live copies without one, off leaves them out",
   }),
+  sharesVolumes: label({
+    name: "weft.volumes.shared",
+    place: "service",
+    ...oneOf("true", "false"),
+    default: "false",
+    example: "true",
+    help: "true lets another service run the same program on this one's volumes, as a web server and its worker do. Two writers damage a database",
+  }),
   canary: label({
     name: "weft.update.canary",
     place: "service",

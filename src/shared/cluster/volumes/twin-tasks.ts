@@ -7,6 +7,7 @@ import { posix } from "node:path";
 import { onceForEach } from "../../../base/data/memo.ts";
 import { canonicalHostPath } from "../../../base/disk/host-path.ts";
 import { repositoryOf } from "../image-names.ts";
+import { LABELS } from "../labels/label-table.ts";
 import type { Labels, Mount, Task, TaskSpec } from "../objects.ts";
 import { sameValue } from "../same-value.ts";
 import { isWritable } from "../tasks/failover.ts";
@@ -16,6 +17,11 @@ import { sourceOf } from "./local-volumes.ts";
 export function isSameProgram(task: Task, other: Task): boolean {
   const hasSameName = task.serviceAnnotations.name === other.serviceAnnotations.name;
   return hasSameName || twinMountOf(task, other) !== undefined;
+}
+
+/** Whether the service's labels allow a twin beside it. */
+export function allowsTwins({ labels }: { readonly labels: Labels }): boolean {
+  return LABELS.sharesVolumes.of(labels) === "true";
 }
 
 /** The mount that makes the tasks twins. It does not compare their nodes. */

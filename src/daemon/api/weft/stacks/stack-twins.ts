@@ -7,6 +7,7 @@ import { isJob, type Mount, type ServiceSpec } from "../../../../shared/cluster/
 import { sameValue } from "../../../../shared/cluster/same-value.ts";
 import { followsVolumes } from "../../../../shared/cluster/volumes/local-volumes.ts";
 import {
+  allowsTwins,
   isSameRepository,
   targetOf,
   twinMountsOf,
@@ -40,7 +41,7 @@ export async function twinRefusals(
     const needed = isSameRepository(one.taskTemplate, other.taskTemplate) ? 1 : 2;
     if (found.filter(Boolean).length < needed) continue;
     refusals.push(
-      `service ${other.name}: it would run the same program as ${one.name} on ${mount.source}, which the image declares as its VOLUME. Give each service a volume of its own`,
+      `service ${other.name}: it would run the same program as ${one.name} on ${mount.source}, which the image declares as its VOLUME. Give each service a volume of its own. If the program allows two writers, as a web server and its worker, write weft.volumes.shared=true under deploy.labels`,
     );
   }
   return refusals;
@@ -49,7 +50,7 @@ export async function twinRefusals(
 /** Other constraints or a template may give two services different files. */
 function pairsOf(specs: readonly ServiceSpec[]) {
   const writers = specs
-    .filter((spec) => !isJob(spec) && followsVolumes(spec.labels))
+    .filter((spec) => !isJob(spec) && followsVolumes(spec.labels) && !allowsTwins(spec))
     .filter(({ taskTemplate }) => writtenMountsOf(taskTemplate).length > 0)
     .toSorted((a, b) => a.name.localeCompare(b.name));
   const constraintsOf = ({ taskTemplate }: ServiceSpec) => taskTemplate.placement?.constraints;
