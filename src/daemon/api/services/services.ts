@@ -28,6 +28,7 @@ import type { Snapshot } from "../../../manager/store/store.ts";
 import { isPredefined } from "../../../shared/cluster/networks/predefined-networks.ts";
 import { shownPresenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import { type Service, type ServiceSpec, serviceSpec } from "../../../shared/cluster/objects.ts";
+import { withUnnamedVolumes } from "../../../shared/cluster/volumes/project-mounts.ts";
 import { engineNetwork, isPlaceholder } from "../engine/engine-networks.ts";
 import {
   type Answer,
@@ -113,9 +114,11 @@ export async function postServiceUpdate(call: ApiCall): Promise<Answer> {
   const { before, after, ofImage } = await store.update((tx) => {
     const before = findService(tx, reference);
     const kept = withStoredDigest(attachedChoice(call), before.spec, spec);
+    // A stack file lacks the names that `weft deploy` has given to the service's volumes.
+    const named = (isDeploy && before.spec.taskTemplate.containerSpec.mounts) || [];
+    const whole = withUnnamedVolumes(kept.spec, named);
     if (rollback) rollBackService(tx, update);
-    else
-      updateService(tx, { ...update, spec: kept.spec, isDeploy, foundImage: attachedImage(call) });
+    else updateService(tx, { ...update, spec: whole, isDeploy, foundImage: attachedImage(call) });
     return { before, after: tx.kept(), ofImage: kept.warnings };
   });
   const warnings = [...ofImage, ...updateWarnings(after, spec, before)];
