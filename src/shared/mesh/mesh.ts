@@ -160,6 +160,11 @@ export interface MeshEndpoint {
    * members of a cluster look for each other before they listen.
    */
   readonly begun?: true;
+  /**
+   * In an overlay network: the container of a starting Compose task runs. It gets its virtual IP's connections while its
+   * service has no ready task and is not awaited, because peers may become healthy only after they have met.
+   */
+  readonly early?: true;
   /** In an overlay network: as `web.1.x7c…`, or the name of a user's container. */
   readonly taskName?: string;
   /** Further DNS names of this endpoint alone, such as its hostname. */

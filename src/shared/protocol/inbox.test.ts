@@ -143,7 +143,7 @@ const ENDPOINT = {
   suspect: true,
 } as const;
 const IN_INGRESS: Required<
-  Omit<MeshEndpoint, "addresses6" | "taskName" | "aliases" | "begun" | "silent">
+  Omit<MeshEndpoint, "addresses6" | "taskName" | "aliases" | "begun" | "early" | "silent">
 > = {
   ...ENDPOINT,
   state: "starting",
@@ -162,6 +162,7 @@ const IN_OVERLAY: Required<
   ...ENDPOINT,
   state: "starting",
   begun: true,
+  early: true,
   addresses6: ["fd00::5"],
   taskName: "a",
   aliases: ["b"],

@@ -15,6 +15,7 @@ import {
 import { stackOf } from "../../../shared/cluster/services/start-order.ts";
 import { shortID, taskName } from "../../../shared/cluster/tasks/task-names.ts";
 import { expandHostname } from "../../../shared/cluster/tasks/template.ts";
+import { isComposeService } from "../../../shared/cluster/volumes/project-mounts.ts";
 import {
   type EndpointState,
   INGRESS,
@@ -107,7 +108,7 @@ export function serviceParts(
               ...present({
                 addresses6,
                 aliases: namesOf(task, node),
-                begun: hasBegun(task, use.state),
+                ...startMarksOf(task, use.state),
               }),
             }),
       });
@@ -138,9 +139,12 @@ function isPublished(service: Service | undefined): boolean {
   return publishedPorts(service.endpoint, service.spec.taskTemplate).length > 0;
 }
 
-/** Nodes report `starting` when they start the container. As on Swarm, a health check must pass first. */
-function hasBegun({ status }: Task, state: EndpointState): boolean {
-  return state === "starting" && status.state === "starting" && status.unchecked === true;
+/** Nodes report `starting` when they start the container. As on Swarm, a health check must pass first, but not under Compose. */
+function startMarksOf({ status, serviceAnnotations }: Task, state: EndpointState) {
+  const isStarting = state === "starting" && status.state === "starting";
+  const isUnchecked = status.unchecked === true;
+  const early = isStarting && !isUnchecked && isComposeService(serviceAnnotations.labels);
+  return { begun: early || (isStarting && isUnchecked), early };
 }
 
 /** The container's own name for itself: its hostname, or the beginning of its ID. */

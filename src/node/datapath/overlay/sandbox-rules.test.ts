@@ -42,6 +42,20 @@ describe("virtual IPs", () => {
     ]);
   });
 
+  it("lead to a task that awaits its health check only without a ready one, and not during a wait", () => {
+    const [first = assert.fail()] = NETWORK.services;
+    const [one = assert.fail(), two = assert.fail()] = first.endpoints;
+    const early = { ...one, state: "starting", early: true } as const;
+    const liveWith = (more: Partial<typeof first>) => {
+      const network = { ...NETWORK, services: [{ ...first, endpoints: [early], ...more }] };
+      return virtualIPsOf(makeHost(), local(network, 11))[0]?.live;
+    };
+    assert.deepEqual(
+      [liveWith({}), liveWith({ endpoints: [early, two] }), liveWith({ awaited: true })],
+      [["10.0.1.11"], ["10.0.1.12"], []],
+    );
+  });
+
   it("match no link by its index, for which libnftables lists all links of the host", () => {
     const rules = sandboxRules(virtualIPsOf(makeHost(), local(NETWORK, 11)), new Map());
     const chains = [...(rules.get(SANDBOX_TABLE)?.chains.values() ?? [])];

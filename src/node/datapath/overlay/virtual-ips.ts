@@ -39,7 +39,7 @@ export function virtualIPsOf(
       ? here.has(endpoint.address)
       : host.peers.has(endpoint.nodeIndex);
   return (network?.services ?? []).flatMap(({ virtualIPs = [], endpoints, awaited, balance }) => {
-    const reached = endpoints.filter(isReached);
+    const reached = withEarly(endpoints.filter(isReached), awaited);
     const choiceFor = (virtualIP: string) => {
       const live = reached.filter((one) => one.state === "live" && addressFor(one, virtualIP));
       return choiceFields(chooseTasks(balance, live, host.selfIndex), virtualIP, links);
@@ -52,6 +52,13 @@ export function virtualIPsOf(
       ...(balance && choiceFor(address)),
     }));
   });
+}
+
+/** A task that waits for its health check serves as a last resort. It keeps those connections when another one is ready. */
+function withEarly(endpoints: readonly MeshEndpoint[], awaited?: true): readonly MeshEndpoint[] {
+  const isNeeded = !awaited && endpoints.every(({ state }) => state !== "live");
+  const state = isNeeded ? "live" : "draining";
+  return endpoints.map((one) => (one.early && one.state === "starting" ? { ...one, state } : one));
 }
 
 /** The virtual IPs for the rules of one container. It has one address, so a sticky service needs no buckets there. */

@@ -216,7 +216,7 @@ function encodeEndpoint(endpoint: SentEndpoint) {
     ...others
   } = endpoint;
   const { addresses6: _addresses6, begun, ipv6Ports = [], portTargets = [], ...more } = others;
-  const { httpPort = 0, httpTargets = [], slot, canary, suspect, version, ...rest } = more;
+  const { httpPort = 0, httpTargets = [], slot, canary, suspect, early, version, ...rest } = more;
   noOtherField(rest);
   return {
     taskId,
@@ -233,7 +233,7 @@ function encodeEndpoint(endpoint: SentEndpoint) {
     portTargets: [...portTargets],
     httpPort,
     httpTargets: httpTargets.map(encodeTarget),
-    ...present({ slot, canary, suspect, version }),
+    ...present({ slot, canary, suspect, early, version }),
   };
 }
 
@@ -248,7 +248,7 @@ function decodeEndpoint(
     ipv6Ports = [],
     portTargets = [],
   } = message;
-  const { begun } = message;
+  const { begun, early } = message;
   const [address = "", ...addresses6] = message.addresses ?? [message.address ?? ""];
   const flagged = message.starting ? "starting" : message.draining ? "draining" : "live";
   return whole<SentEndpoint>()({
@@ -259,7 +259,7 @@ function decodeEndpoint(
     ...present({ addresses6, taskName, aliases, ipv6Ports }),
     ...present({ httpPort: message.httpPort || undefined, version: message.version || undefined }),
     ...present({ httpTargets: message.httpTargets?.map(decodeTarget) }),
-    ...present({ begun, portTargets }),
+    ...present({ begun, early, portTargets }),
     ...present({ slot: message.slot, canary: message.canary, suspect: message.suspect }),
   });
 }
