@@ -47,6 +47,7 @@ export type { ConnectionState } from "./requests/connection-state.ts";
 export { type Connection, connectionsOf } from "./requests/connections.ts";
 export { closeAfterAnswers, followRequests } from "./requests/task-programs.ts";
 export type { AnsweringTask } from "./tasks/answer-sides.ts";
+export { type BoundPort, redirectToBound } from "./tasks/bound-ports.ts";
 export { routeAnswers } from "./tasks/task-answers.ts";
 export { hasNetAdmin, leaveUntracked, type PublishingTask } from "./tasks/task-conntrack.ts";
 export { kernelTraffic } from "./trace/inspect.ts";

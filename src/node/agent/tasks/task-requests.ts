@@ -4,6 +4,7 @@ import { existsSync, readlinkSync } from "node:fs";
 import { resetConnections } from "../../../kernel/sockets/tcp-connections.ts";
 import {
   type AnsweringTask,
+  type BoundPort,
   type Connection,
   type ConnectionState,
   closeAfterAnswers,
@@ -14,6 +15,7 @@ import {
   type PublishingTask,
   REROUTING_AUDIT_MS,
   type Repair,
+  redirectToBound,
   routeAnswers,
   TaskAudit,
   type TaskAuditComponents,
@@ -31,6 +33,8 @@ export interface TaskRequests {
   observe(pid: number, task: PublishingTask): Promise<void>;
   /** Makes a task answer each client by the link of its request. */
   routeAnswers(pid: number, task: Omit<AnsweringTask, "mayReroute">): Promise<void>;
+  /** Gives a published port's packets to a server at another address of the task. Resolves with its success. */
+  redirect(pid: number, bound: BoundPort): Promise<boolean>;
   /** Makes the clients of a stopping task close their HTTP/1 connections after the next response. */
   closeAfterAnswers(pid: number): Promise<void>;
   /** The task's established TCP connections. Empty if the kernel does not list them. */
@@ -105,6 +109,16 @@ export function taskRequests(components: TaskAuditComponents): TaskRequests {
         // The process may have ended.
         if (!existsSync(namespace)) return;
         log.warn("a task has no routes for its answers, so some clients may get none", { error });
+      }
+    },
+    redirect: async (pid, bound) => {
+      const namespace = namespaceOf(pid);
+      try {
+        audit.add(namespace, await redirectToBound(namespace, bound));
+        return true;
+      } catch (error) {
+        if (existsSync(namespace)) log.warn("a task's port cannot be redirected", { error });
+        return false;
       }
     },
     closeAfterAnswers: (pid) => attach(pid, closeAfterAnswers),

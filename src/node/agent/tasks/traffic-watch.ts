@@ -9,6 +9,7 @@ import type { PortConfig, PortProtocol, Task } from "../../../shared/cluster/obj
 import { targetPortsOf } from "../../../shared/cluster/ports/target-ports.ts";
 import { targetsIn } from "../../../shared/cluster/routes/route-targets.ts";
 import { type IdleRule, idleRuleOf } from "../../../shared/cluster/tasks/stop-times.ts";
+import type { BoundPort } from "../../datapath/index.ts";
 import type { FactReader } from "../facts.ts";
 import { isAnswered } from "./connection-use.ts";
 import { taskAddress, taskAddress6 } from "./container-config.ts";
@@ -106,6 +107,10 @@ export class TrafficWatch {
     if (addresses.length === 0) return;
     const hasUDP = ports.some(({ protocol }) => protocol === "udp");
     await this.#requests.routeAnswers(pid, { addresses, hasUDP, gateways });
+  }
+
+  redirect(pid: number, bound: BoundPort): Promise<boolean> {
+    return this.#requests.redirect(pid, bound);
   }
 
   /** Resolves when the task listens on its published ports, after a time limit, or at once if the sockets cannot be read. */

@@ -157,6 +157,7 @@ export class FakeNode {
         },
         requests: {
           routeAnswers: async () => {},
+          redirect: async () => true,
           observe: async () => {},
           closeAfterAnswers: async () => {
             this.asksToClose = true;

@@ -17,11 +17,13 @@ import { missedPorts } from "../../../../shared/cluster/ports/missed-ports.ts";
 import { portCount } from "../../../../shared/cluster/ports/port-ranges.ts";
 import { targetPortsOf } from "../../../../shared/cluster/ports/target-ports.ts";
 import { sameValue } from "../../../../shared/cluster/same-value.ts";
+import { portKey } from "../../../../shared/mesh/mesh.ts";
 import { mustStop } from "../../../../shared/protocol/assignment.ts";
 import type { ContainerState } from "../../../engine/engine.ts";
 import type { TaskProcessReader } from "../processes.ts";
 import type { FindingsChange } from "../task-status.ts";
-import { comparePorts } from "./port-comparison.ts";
+import type { TrafficWatch } from "../traffic-watch.ts";
+import { boundPortsOf, comparePorts } from "./port-comparison.ts";
 
 /** The pause between two checks of a task that listens on all of its target ports. It is also the longest of others. */
 export const STEADY_READ_MS = 30_000;
@@ -45,6 +47,7 @@ export interface ListenerWatchComponents {
     readonly assigned: boolean;
   };
   readonly processes: Pick<TaskProcessReader, "servers">;
+  readonly traffic: Pick<TrafficWatch, "redirect">;
   readonly clock: Clock;
   /** Ends the watch. */
   readonly signal: AbortSignal;
@@ -58,6 +61,8 @@ export class ListenerWatch {
   /** Aborts the checks of the present ports. Undefined until they begin. */
   #watching: AbortController | undefined;
   #hasLooked = false;
+  /** The target ports whose packets go to another address of the task, as "tcp/80". */
+  readonly #redirected = new Set<string>();
   #listening: Listening | undefined;
   /** By the monotonic clock. Unknown if an earlier daemon has started the container. */
   #startedAt: number | undefined;
@@ -159,9 +164,18 @@ export class ListenerWatch {
 
   /** Undefined if the sockets cannot be read. */
   async #look(pid: number): Promise<Listening | undefined> {
-    const { machine, processes } = this.#components;
+    const { machine, processes, traffic } = this.#components;
     const servers = await processes.servers(pid);
-    return servers && comparePorts(machine.task, servers.listeners);
+    if (servers === undefined) return undefined;
+    const listeners = [...servers.listeners];
+    for (const bound of boundPortsOf(machine.task, servers.listeners)) {
+      const { protocol, port, meshAddress: address } = bound;
+      const key = portKey(protocol, port);
+      if (!this.#redirected.has(key) && !(await traffic.redirect(pid, bound))) continue;
+      this.#redirected.add(key);
+      listeners.push({ protocol, port, address });
+    }
+    return comparePorts(machine.task, listeners);
   }
 
   #accept(found: Listening | undefined): void {

@@ -1,6 +1,7 @@
 /** Compares a task's listening sockets with the target ports of its published ports. Pure. */
 
 import { defined } from "../../../../base/data/defined.ts";
+import { withoutPrefixLength } from "../../../../base/net/ip-address.ts";
 import { isOnHostNetwork } from "../../../../shared/cluster/networks/predefined-networks.ts";
 import {
   FINDING_LIMITS,
@@ -14,7 +15,9 @@ import {
   rangesOf,
 } from "../../../../shared/cluster/ports/port-ranges.ts";
 import { targetPortsOf } from "../../../../shared/cluster/ports/target-ports.ts";
+import { isComposeService } from "../../../../shared/cluster/volumes/project-mounts.ts";
 import { portKey } from "../../../../shared/mesh/mesh.ts";
+import type { BoundPort } from "../../../datapath/index.ts";
 import { RESOLVER_ADDRESS } from "../../../keeper/dns/redirect.ts";
 import { taskAddress } from "../container-config.ts";
 import type { BoundSocket } from "../task-sockets.ts";
@@ -45,6 +48,25 @@ export function comparePorts(task: Task, sockets: readonly BoundSocket[]): Liste
     unserved: rangesOf(unserved).slice(0, FINDING_LIMITS.ranges),
     instead: unserved.length === 0 ? [] : listenersInstead(task, others, unserved),
   };
+}
+
+/** The target ports that a Compose task serves only at its address in an overlay network. Under Compose, clients arrive there. */
+export function boundPortsOf(task: Task, sockets: readonly BoundSocket[]): readonly BoundPort[] {
+  const meshAddress = taskAddress(task);
+  if (meshAddress === undefined || !isComposeService(task.serviceAnnotations.labels)) return [];
+  const subnets = task.networksAttachments.flatMap(({ network, addresses: [first] }) =>
+    network.overlay && first ? first : [],
+  );
+  return targetsOf(task).flatMap(({ protocol, port }) => {
+    const own = sockets.filter((socket) => keyOf(socket) === keyOf({ protocol, port }));
+    if (protocol === "sctp" || own.some((socket) => isReachable(socket, meshAddress))) return [];
+    const subnet = subnets.find((it) =>
+      own.some(({ address }) => address === withoutPrefixLength(it)),
+    );
+    return subnet
+      ? { protocol, port, meshAddress, address: withoutPrefixLength(subnet), subnet }
+      : [];
+  });
 }
 
 /** One for each TCP port, as other tasks find it. */
