@@ -36,8 +36,8 @@ export const composeCommand: Command = {
   operands: "convert",
   actions: { convert: { options: Object.keys(OPTIONS) } },
   description: [
-    "Prints a stack file for 'docker stack deploy'. Keys that stacks lack, such as depends_on and devices, become Weft's labels. Standard error lists what could not be converted, and what to do about it. If Docker's context is on another machine, the project's relative paths become configs, secrets and volumes.",
-    "Docker Compose 2.20 or later reads the files, and finds them as 'docker compose up' does. The output contains the values of variables, passwords included. Needs no daemon.",
+    "Prints a stack file for 'docker stack deploy' of Docker's CLI 23 or later. Keys that stacks lack, such as depends_on and devices, become Weft's labels. Standard error lists what could not be converted, and what to do about it. If Docker's context is on another machine, the project's relative paths become configs, secrets and volumes.",
+    "Docker Compose 2.22 or later reads the files, and finds them as 'docker compose up' does. The output contains the values of variables, passwords included. Needs no daemon.",
   ],
   options: OPTIONS,
   exitStatuses: {

@@ -1,5 +1,6 @@
 /** `weft deploy` */
 
+import { relative } from "node:path";
 import { readStandardInput } from "../../base/disk/user-files.ts";
 import { InvalidParameterError, SystemError } from "../../base/errors.ts";
 import { CannotRunError, runProgram } from "../../base/process/program.ts";
@@ -7,11 +8,14 @@ import { plainText } from "../../base/text/plain-text.ts";
 import type { PlanRequest, ReleaseAnswer } from "../../daemon/api/weft/stacks/stack-answers.ts";
 import { someOf } from "../../manager/causes/words.ts";
 import type { PlanAnswer } from "../../manager/releases/plan-answer.ts";
+import { remotesOf } from "../compose/git-files.ts";
 import { buildImages } from "../deploy/built-images.ts";
 import { type PlannedSource, withPlannedData } from "../deploy/cluster-data.ts";
 import { conversionWarning, planLines, releaseLine } from "../deploy/deploy-text.ts";
+import { imageFilesAt } from "../deploy/image-files.ts";
 import { untag } from "../deploy/image-tags.ts";
 import { releaseFilesOf } from "../deploy/release-origin.ts";
+import { daemonSocketOf } from "../deploy/stack-deploy.ts";
 import { readSource, type Source } from "../deploy/stack-source.ts";
 import { askDaemon, daemonName, dockerEnvironment } from "./ask-daemon.ts";
 import type { Command } from "./command.ts";
@@ -48,6 +52,10 @@ const OPTIONS = {
     kind: "boolean",
     help: "remove the stack's services that have left the file, except those of inactive profiles",
   },
+  "copy-untracked": {
+    kind: "boolean",
+    help: "give the new volume of a writable directory the files that Git does not track, once",
+  },
   pull: { kind: "boolean", help: "build on the registry's present base images" },
   "no-cache": { kind: "boolean", help: "build without the cache" },
   "dry-run": {
@@ -68,7 +76,7 @@ export const deployCommand: Command = {
   summary: "Build and deploy a Compose project or stack file, and wait for it",
   description: [
     "The manager first checks the whole file. Its Engine builds the images. All services then change together, as one release, which the cluster undoes if it fails. The command ends with the verdict of 'weft why', and the app's addresses.",
-    "A project's relative paths become read-only files of the release, or volumes. Absolute paths are the servers'. Needs Docker's CLI, and for a Compose file Docker Compose.",
+    "A project's relative paths become read-only files of the release, or volumes. Absolute paths are the servers'. Needs Docker's CLI, and for a Compose project its version 23 with Docker Compose 2.22.",
   ],
   options: OPTIONS,
   exitStatuses: {
@@ -96,13 +104,14 @@ export const deployCommand: Command = {
     const ending = new Ending("weft deploy");
     const workplace = { environment, directory: privateDirectory(), signal: ending.signal };
     return await ending.guard(async () => {
-      const source = await readSource({ options, input, workplace, warn, print });
-      const { name: stack, built } = source.stack;
       const get = (path: string) => askDaemon(options.host, path);
+      const source = await readSource({ options, input, workplace, ask: get, warn, print });
+      const { name: stack, built } = source.stack;
+      const remotes = await remotesOf(releaseFilesOf(source.files).directory);
       const checking = await withPlannedData(source, { ask: get });
       if (source.writes.loginWarning) warn(`${plainText(source.writes.loginWarning)}\n`);
       const ask = (path: string, json: PlanRequest) =>
-        askAboutReleases(options.host, `${pathOf(stack)}/${path}`, json);
+        askAboutReleases(options.host, `${pathOf(stack)}/${path}`, { ...json, Remotes: remotes });
       // A wrong file is refused before the build, which can take minutes.
       const plan = withoutRefusals(
         (await ask("plan", requestOf(options, checking))) as PlanAnswer,
@@ -121,7 +130,8 @@ export const deployCommand: Command = {
           json: { Image, Login },
           timeoutMs: PULL_MS_MAX,
         });
-      const final = await withPlannedData(source, { ask: get, pull: { image, warn } });
+      const files = imageFilesAt(daemonSocketOf(environment));
+      const final = await withPlannedData(source, { ask: get, pull: { image, warn, files } });
       const request = { ...requestOf(options, final), Commit: await commit };
       const committed = await ending.commit(stack, () => ask("releases", request));
       printPlan(final, committed);
@@ -153,7 +163,7 @@ function requestOf(options: Options, source: Source): PlanRequest {
   const { networks, secrets, configs, services, logins } = source.writes;
   if (services.length === 0)
     throw new InvalidParameterError("the file has no service, or only those of other profiles");
-  const { names } = releaseFilesOf(source.files);
+  const { names, directory } = releaseFilesOf(source.files);
   return {
     Networks: networks,
     Secrets: secrets,
@@ -163,6 +173,7 @@ function requestOf(options: Options, source: Source): PlanRequest {
     Prune: options.prune,
     Inactive: source.ofProfiles ?? [],
     Files: names,
+    EnvFiles: source.envFiles.map((file) => relative(directory, file)),
     IsNamed: options.stack !== undefined,
     User: ownUser(),
   };
@@ -175,7 +186,7 @@ function unusedBuilds({ stack, build }: Source, { Services }: PlanAnswer): reado
       ({ Name, Action, Fields = [] }) =>
         Name === `${stack.name}_${key}` && (Action === "create" || Fields.includes("image")),
     );
-  return (build?.images ?? []).flatMap(({ key, name }) => (takesBuild(key) ? [] : name));
+  return (build?.images ?? []).flatMap(({ stackKey, name }) => (takesBuild(stackKey) ? [] : name));
 }
 
 /** `unbuilt`: the services whose images a dry run has not built. */

@@ -1,5 +1,5 @@
 /** Runs Docker Compose, which reads the files: `.env`, `env_file`, `include`, `extends`, profiles and overrides. */
-import { type Json, recordOf } from "../../base/data/decode.ts";
+import { type Json, listOf, recordOf } from "../../base/data/decode.ts";
 import { onceForEach } from "../../base/data/memo.ts";
 import { SystemError } from "../../base/errors.ts";
 import { CannotRunError, type ProgramInit, runProgram } from "../../base/process/program.ts";
@@ -8,8 +8,9 @@ import { parseProject } from "./escapes.ts";
 
 /** Compose is ended after this time. An `include` may fetch a repository. */
 const DEADLINE_MS = 300_000;
-const INSTALL =
-  "Install the package docker-compose-plugin from Docker's repository, or your system's Compose 2 or later";
+/** Earlier versions fail a build for the manager's platform. */
+const OLDEST = { major: 2, minor: 22 } as const;
+const INSTALL = `Install the package docker-compose-plugin from Docker's repository, or your system's Compose ${OLDEST.major}.${OLDEST.minor} or later`;
 
 /** The plugin of Docker's CLI, and the same program on its own. */
 const PROGRAMS = [["docker", "compose"], ["docker-compose"]] as const;
@@ -36,8 +37,12 @@ export async function findCompose(environment = process.env): Promise<ComposePro
     const version = await outputOf(name, [...words, "version", "--short"], environment);
     if (version === undefined) continue;
     // Some builds call themselves "dev".
-    if (!version.startsWith("1.")) return { command: program, environment };
-    problem = `'${program.join(" ")}' is version ${version}, which cannot read today's Compose files`;
+    const [, major = OLDEST.major, minor = OLDEST.minor] = (
+      /^v?(\d+)\.(\d+)/.exec(version) ?? []
+    ).map(Number);
+    if (major > OLDEST.major || (major === OLDEST.major && minor >= OLDEST.minor))
+      return { command: program, environment };
+    problem = `'${program.join(" ")}' is version ${version}, which is too old`;
   }
   throw new SystemError(`${problem}. ${INSTALL}`);
 }
@@ -73,16 +78,21 @@ export function projectFlags(options: ComposeOptions): readonly string[] {
   return keys.flatMap((key) => [options[key] ?? []].flat().map((one) => `--${key}=${one}`));
 }
 
-type ConfigInit = Pick<ProgramInit, "environment"> & { readonly flags?: readonly string[] };
+type ConfigInit = Pick<ProgramInit, "environment"> & {
+  readonly flags?: readonly string[];
+  /** Skips Compose's checks of references. */
+  readonly isLenient?: boolean;
+};
 
 /** `input`: the file `-`. `warnings`: Compose's own, as for an unset variable. */
 export async function readProject(
   program: ComposeProgram,
   options: ComposeOptions,
   input: string,
-  init: ConfigInit = {},
+  { isLenient, ...init }: ConfigInit = {},
 ): Promise<{ readonly project: Json; readonly warnings: string }> {
-  const { stdout, stderr } = await runConfig(program, options, input, ["--format", "json"], init);
+  const output = ["--format", "json", ...(isLenient ? ["--no-consistency"] : [])];
+  const { stdout, stderr } = await runConfig(program, options, input, output, init);
   return { project: parseProject(stdout), warnings: stderr };
 }
 
@@ -127,11 +137,33 @@ export async function readVariables(
   names: readonly string[],
 ): Promise<Json> {
   if (names.length === 0) return {};
-  const file = { services: { probe: { image: "probe", environment: [...new Set(names)] } } };
+  const service = await printedService(program, options, directory, {
+    environment: [...new Set(names)],
+  });
+  return recordOf(service["environment"]);
+}
+
+/** Whether this Compose prints `create_host_path` only if it is false. Before version 5, it prints only true. */
+export async function createsPathsByDefault(
+  program: ComposeProgram,
+  options: ComposeOptions,
+): Promise<boolean> {
+  const service = await printedService(program, options, ".", { volumes: ["/probe:/probe"] });
+  const [mount] = listOf(service["volumes"]).map(recordOf);
+  return !("create_host_path" in recordOf(mount?.["bind"]));
+}
+
+/** A service with these keys, as Compose prints it in the project's directory. */
+async function printedService(
+  program: ComposeProgram,
+  options: ComposeOptions,
+  directory: string,
+  keys: Json,
+): Promise<Json> {
   const { project } = await readProject(
     program,
     { ...options, file: ["-"], "project-name": "probe", "project-directory": directory },
-    JSON.stringify(file),
+    JSON.stringify({ services: { probe: { image: "probe", ...keys } } }),
   );
-  return recordOf(recordOf(recordOf(project["services"])["probe"])["environment"]);
+  return recordOf(recordOf(project["services"])["probe"]);
 }

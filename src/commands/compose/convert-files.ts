@@ -1,19 +1,23 @@
 /** Reads a project from the disk, and converts it. `weft compose convert` and `weft deploy` both begin here. */
+
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { type Json, recordOf, stringOf } from "../../base/data/decode.ts";
 import {
   type ComposeOptions,
   type ComposeProgram,
+  createsPathsByDefault,
   dockerCliVersion,
   readProject,
   readVariables,
 } from "./compose-program.ts";
 import { type Conversion, convertProject, payloadVariables } from "./convert.ts";
-import { createdPathsOf, hostMountsOf, ownMountsOf } from "./own-mounts.ts";
+import { withFileModes } from "./file-modes.ts";
+import { createdPathsOf, hostMountsOf, ownMountsOf, withExplicitCreation } from "./own-mounts.ts";
 import { PathProbe } from "./path-probe.ts";
 import type { OwnMount } from "./path-roles.ts";
 import { type OwnPath, withProjectFiles } from "./project-files.ts";
+import type { PlacesInit } from "./project-places.ts";
 import type { ReadFiles } from "./read-files.ts";
 import { routeSecretsOf, withUsedSecrets } from "./route-secrets.ts";
 import type { Finding } from "./section.ts";
@@ -23,12 +27,15 @@ export interface FilesInit {
   readonly options: ComposeOptions & {
     readonly stack: string | undefined;
     readonly "content-dir": string | undefined;
+    readonly "copy-untracked"?: boolean;
   };
   readonly read: ReadFiles;
   /** The content of the file `-`. */
   readonly input: string;
   /** Whether the tasks run on other machines than this one, and so lack its paths. */
   readonly isRemote: boolean;
+  /** Resolves with the stack's volumes. Without it, all count as new. */
+  readonly volumesOf?: (stack: string) => Promise<PlacesInit["volumes"]>;
 }
 
 export interface ConvertedFiles extends Omit<Conversion, "files"> {
@@ -53,10 +60,18 @@ export async function convertFiles(init: FilesInit): Promise<ConvertedFiles> {
     dockerCliVersion(compose.environment),
   ]);
   const stackName = options.stack ?? stringOf(printed["name"]) ?? "";
-  const used = withUsedSecrets(printed, await declaredSecrets(printed, init), stackName);
+  const hasBinds = hostMountsOf(printed).length > 0;
+  const byDefault = hasBinds && (await createsPathsByDefault(compose, options));
+  const explicit = withFileModes(withExplicitCreation(printed, byDefault));
+  const used = withUsedSecrets(explicit, await declaredSecrets(printed, init), stackName);
   const directory = options["content-dir"] && resolve(options["content-dir"]);
   const mounts = init.isRemote ? await findOwnMounts(used, init) : [];
-  const own = await withProjectFiles(used, mounts, { stack: stackName, directory });
+  const own = await withProjectFiles(used, mounts, {
+    stack: stackName,
+    directory,
+    volumes: (await init.volumesOf?.(stackName)) ?? new Map(),
+    copiesUntracked: options["copy-untracked"] === true,
+  });
   const { project, paths, refused } = own;
   const variables = () => readVariables(compose, options, read.directory, payloadVariables(used));
   const contentDirectory = directory
@@ -67,7 +82,7 @@ export async function convertFiles(init: FilesInit): Promise<ConvertedFiles> {
     refused.every((one) => one.path !== path),
   );
   return {
-    stack: conversion.stack,
+    ...conversion,
     files: new Map<string, string | Buffer>([...conversion.files, ...own.parts]),
     findings: [...others, ...refused],
     project: printed,

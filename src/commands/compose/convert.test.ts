@@ -11,7 +11,7 @@ import { formatFindings } from "./finding-text.ts";
 import { compact } from "./section.ts";
 import { converted, NEWEST, valueAt } from "./testing/conversion.ts";
 
-const OLDEST = { cliVersion: 20 };
+const KEY = "com.docker.compose.service";
 const after = (condition: string, more: Json = {}) => ({
   depends_on: { db: { condition, required: true, ...more } },
 });
@@ -44,20 +44,20 @@ describe("a recorded project", () => {
         "weft.container.devices": "/dev/zero:/dev/source:r",
         "weft.container.security-opt": "no-new-privileges:true",
       },
-      networks: { default: { aliases: ["app.test"] } },
+      networks: { default: { aliases: ["app.test", "shop-app.test-1"] } },
       volumes: [{ type: "tmpfs", target: "/scratch", tmpfs: { size: 1_048_576 } }],
       configs: [{ source: "settings", target: "/etc/settings", mode: 0o440 }],
       secrets: [{ source: "password", target: "/run/secrets/password" }],
       deploy: {
         restart_policy: { condition: "on-failure" },
         resources: { limits: { cpus: "0.5", memory: "67108864", pids: 100 } },
-        labels: { "weft.after": "db,migrate" },
+        labels: { [KEY]: "app.test", "weft.after": "db,migrate" },
       },
     });
     assert.deepEqual(valueAt(stack, "services/migrate/deploy"), {
       mode: "replicated-job",
       restart_policy: { condition: "none" },
-      labels: { "weft.after": "db" },
+      labels: { [KEY]: "migrate", "weft.after": "db" },
     });
     assert.deepEqual(valueAt(stack, "services/db/networks/default/aliases"), [
       "postgres",
@@ -134,7 +134,7 @@ describe("keys that a stack lacks", () => {
     const { lost, at } = converted({ db, web: after("service_started") });
     assert.deepEqual(
       [lost, at("services/db"), at("services/web/deploy/labels")],
-      [["db"], undefined, undefined],
+      [["db"], undefined, { [KEY]: "web" }],
     );
   });
 
@@ -145,7 +145,8 @@ describe("keys that a stack lacks", () => {
       const { at, lost } = converted({ web }, {}, { cliVersion });
       return [at("version"), lost.length, at("services/web/volumes")];
     };
-    assert.deepEqual(by(20), ["3.9", 3, undefined]);
+    assert.throws(() => by(20), /needs Docker's CLI 23 or later/);
+    assert.deepEqual(by(23), ["3.9", 3, undefined]);
     assert.deepEqual(by(26), ["3.12", 2, undefined]);
     assert.deepEqual(by(28), ["3.13", 0, [subpath]]);
   });
@@ -248,17 +249,10 @@ describe("start order and restarts", () => {
     const { at, lost, notes } = converted({ db, web: { ...COMPLETED, restart: "always" }, other });
     assert.deepEqual(at("services/db/deploy"), {
       mode: "global-job",
+      labels: { [KEY]: "db" },
       restart_policy: { condition: "none" },
     });
     assert.deepEqual([lost, notes], [["db.deploy.update_config"], ["other.depends_on.db"]]);
-  });
-
-  it("the oldest CLI has no jobs, so the service runs once", () => {
-    const { at, lost } = converted({ db: { restart: "on-failure" }, web: COMPLETED }, {}, OLDEST);
-    assert.deepEqual(
-      [at("services/db/deploy"), lost],
-      [{ restart_policy: { condition: "none" } }, ["db.restart"]],
-    );
   });
 
   it("restart and required are listed, and the file's own label is kept", () => {
@@ -266,7 +260,10 @@ describe("start order and restarts", () => {
     const web = { ...after("service_healthy", { restart: true, required: false }), deploy };
     const { at, lost } = converted({ db: {}, web });
     assert.deepEqual(lost, ["web.depends_on.db.required", "web.depends_on.db.restart"]);
-    assert.deepEqual(at("services/web/deploy/labels"), { "weft.after": "other_db,db" });
+    assert.deepEqual(at("services/web/deploy/labels"), {
+      [KEY]: "web",
+      "weft.after": "other_db,db",
+    });
     checkLabels(at("services/web/deploy/labels") as Labels);
   });
 });
@@ -285,6 +282,22 @@ describe("names", () => {
     });
   });
 
+  it("only a service that writes a volume gets a fixed host name", () => {
+    const hostnameOf = (mount: Json, more: Json = {}, key = "my_db") => {
+      const volumes = [{ type: "volume", source: "data", target: "/a", ...mount }];
+      return converted({ [key]: { volumes, ...more } }).at(`services/${key}/hostname`);
+    };
+    assert.equal(hostnameOf({}), "shop-my-db-{{.Task.Slot}}");
+    assert.equal(hostnameOf({}, { hostname: "own" }), "own");
+    assert.match(
+      String(hostnameOf({}, { deploy: { mode: "global" } }, "a".repeat(58))),
+      /^shop-a{32}-\{/,
+    );
+    assert.equal(hostnameOf({ read_only: true }), undefined);
+    assert.equal(hostnameOf({ type: "bind", source: "/var/run/docker.sock" }), undefined);
+    assert.equal(hostnameOf({}, { network_mode: "host" }), undefined);
+  });
+
   it("two services cannot get one name", () => {
     assert.throws(() => converted({ "a.b": {}, "A-b": {} }), {
       message: "the service A-b has the name of a.b in a stack. Rename it",
@@ -296,8 +309,8 @@ describe("names", () => {
     assert.deepEqual(
       converted({ db, web: { links: ["db:database"] } }).at("services/db/networks"),
       {
-        default: { aliases: ["sql", "database"] },
-        back: { aliases: ["store", "sql"] },
+        default: { aliases: ["shop-db-1", "sql", "database"] },
+        back: { aliases: ["store", "shop-db-1", "sql"] },
       },
     );
   });
@@ -425,9 +438,10 @@ describe("other keys", () => {
       image: "nginx",
       extra_hosts: ["a:::1"],
       healthcheck: { disable: true },
-      networks: { default: {} },
+      networks: { default: { aliases: ["shop-web-1"] } },
       secrets: [{ source: "key", mode: 288 }],
       deploy: {
+        labels: { [KEY]: "web" },
         replicas: 0,
         restart_policy: { condition: "any" },
         placement: { constraints: ["node.platform.arch==aarch64"] },

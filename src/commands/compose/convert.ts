@@ -24,6 +24,8 @@ export interface Conversion {
   /** The contents of configs and secrets that the stack reads, by path. */
   readonly files: ReadonlyMap<string, string>;
   readonly findings: readonly Finding[];
+  /** The stack's key for a key of Compose's services, also for one of an inactive profile. */
+  readonly keyInStack: (key: string) => string;
 }
 
 export function convertProject(json: Json, init: ConversionInit): Conversion {
@@ -68,7 +70,7 @@ export function convertProject(json: Json, init: ConversionInit): Conversion {
     volumes: mapNamed(root, "volumes", (key, volume) => volumeOf(project.name, key, volume)),
     ...Object.fromEntries(payloads),
   });
-  return { stack, files, findings: root.findings() };
+  return { stack, files, findings: root.findings(), keyInStack: stackName };
 }
 
 /** The variables whose values are configs or secrets. */
@@ -92,7 +94,7 @@ function servicesOf(
   project: Project,
   prefix: string,
 ): { readonly services: Json; readonly added: Json } {
-  const shared = { takenPorts: new Set<string>(), hostsInUse: hostsInUse(project) };
+  const shared = { stack: prefix, takenPorts: new Set<string>(), hostsInUse: hostsInUse(project) };
   const added = {};
   const services = [...project.services].map(([key, service]) => {
     const attachments = attachmentsOf(project, key, service);

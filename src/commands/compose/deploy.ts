@@ -1,6 +1,5 @@
 /** A service's `deploy`, with the keys that Compose has beside it: `restart`, `scale`, the limits and `platform`. */
 import type { Json } from "../../base/data/decode.ts";
-import type { DockerCli } from "./docker-cli.ts";
 import { compact, type Section } from "./section.ts";
 import type { Awaited } from "./start-order.ts";
 
@@ -21,15 +20,11 @@ export function becomesJob(service: Section, awaited: Awaited): boolean {
 }
 
 /** Without the labels. */
-export function deployOf(service: Section, awaited: Awaited, cli: DockerCli): Json {
+export function deployOf(service: Section, awaited: Awaited): Json {
   const deploy = service.section("deploy");
   const given = deploy.text("mode") ?? "replicated";
   const runsOnce = becomesJob(service, awaited);
-  const mode = given.replace(/-job$/, "") + (runsOnce && cli.has("jobs") ? "-job" : "");
-  if (runsOnce && !cli.has("jobs")) {
-    const text = `With this CLI it is a service that runs once, and again when it changes. ${cli.advice("jobs")} to get a job`;
-    service.noteWhole(text);
-  }
+  const mode = given.replace(/-job$/, "") + (runsOnce ? "-job" : "");
   const scale = service.number("scale");
   return compact({
     mode: mode === "replicated" ? undefined : mode,
@@ -37,7 +32,7 @@ export function deployOf(service: Section, awaited: Awaited, cli: DockerCli): Js
     ...deploy.copy("endpoint_mode"),
     ...updatesOf(deploy, mode),
     restart_policy: {
-      ...restartOf(service, runsOnce ? (cli.has("jobs") ? "job" : "once") : awaited),
+      ...restartOf(service, runsOnce ? "job" : awaited),
       ...deploy.section("restart_policy").copy("delay", "window"),
     },
     resources: resourcesOf(service, deploy.section("resources")),
@@ -54,8 +49,7 @@ function updatesOf(deploy: Section, mode: string): Json {
   return {};
 }
 
-/** `once`: a service in the place of a job. */
-function restartOf(service: Section, role: Awaited | "job" | "once"): Json {
+function restartOf(service: Section, role: Awaited | "job"): Json {
   const policy = service.section("deploy").section("restart_policy");
   const [restart, attempts] = service.text("restart")?.split(":") ?? [];
   const [from, key] = policy.has("condition") ? [policy, "condition"] : [service, "restart"];
@@ -64,13 +58,8 @@ function restartOf(service: Section, role: Awaited | "job" | "once"): Json {
   const limit = policy.number("max_attempts") ?? (attempts ? Number(attempts) : undefined);
   const isNever = asked === "no" || asked === "none";
   const restarting = (condition: string) => compact({ condition, max_attempts: limit });
-  if (role === "job" || role === "once") {
-    if (isNever || asked === undefined) return { condition: "none" };
-    if (role === "job") return restarting("on-failure");
-    // Others would start as soon as a task with `on-failure` runs.
-    from.lose(key, "Without a job, a failed task does not run again. Update Docker's CLI");
-    return { condition: "none" };
-  }
+  if (role === "job")
+    return isNever || asked === undefined ? { condition: "none" } : restarting("on-failure");
   if (isNever && role !== "start") return { condition: "none" };
   if (isNever) {
     from.lose(

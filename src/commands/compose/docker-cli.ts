@@ -1,12 +1,12 @@
 /** The keys that `docker stack deploy` reads, by the version of Docker's CLI. */
+import { SystemError } from "../../base/errors.ts";
 import type { Section } from "./section.ts";
 
-/** The oldest supported CLI. Its newest format of stack files is 3.9. */
-export const OLDEST_CLI = 20;
+/** The oldest CLI that can deploy a converted project. Earlier ones have no jobs. */
+export const OLDEST_CLI = 23;
 
 /** The first major version in which every release has the feature, and the format that it needs. */
 const FEATURES = {
-  jobs: { cli: 23, format: 9 },
   start_interval: { cli: 25, format: 12 },
   driver_opts: { cli: 28, format: 13 },
   oom_score_adj: { cli: 28, format: 13 },
@@ -22,6 +22,11 @@ export class DockerCli {
   #format = 9;
 
   constructor(major: number) {
+    if (major < OLDEST_CLI) {
+      throw new SystemError(
+        `a Compose project needs Docker's CLI ${OLDEST_CLI} or later, and this one has version ${major}. Install the package docker-ce-cli from Docker's repository`,
+      );
+    }
     this.#major = major;
   }
 

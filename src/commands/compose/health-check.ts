@@ -67,22 +67,16 @@ function startPeriodOf(service: Section, check: Section): Json {
   return { start_period: START_PERIOD };
 }
 
-/** Compose lets a check reach a container that is not healthy yet. */
+/** Compose starts a dependent service before this one is healthy, so a check can ask it. */
 function examineCircle(project: Project, key: string, service: Section): void {
   for (const asked of servicesAsked(project, key, service)) {
     const needed = new Set([asked]);
     for (const name of needed) {
-      const other = project.services.get(name);
-      if (other === undefined) continue;
-      for (const next of [
-        ...other.named("depends_on").keys(),
-        ...servicesAsked(project, name, other),
-      ]) {
+      for (const next of project.services.get(name)?.named("depends_on").keys() ?? [])
         needed.add(next);
-      }
     }
     if (!needed.has(key)) continue;
-    const text = `The check asks ${asked}, which is ready only after this check has passed. Check only the service itself`;
+    const text = `The check asks ${asked}, which starts only after this check has passed. Check only the service itself`;
     service.lose("healthcheck", text);
   }
 }

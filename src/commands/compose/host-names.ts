@@ -1,8 +1,5 @@
-/**
- * Finds the names of services in commands and variables. In Compose such a name leads to a container. In a stack it leads
- * to a virtual IP, which has only ready tasks behind it. Pure.
- */
-import { type Project, replicasOf } from "./project.ts";
+/** The host names of tasks, and the names of services in commands and variables. Pure. */
+import type { Project } from "./project.ts";
 import type { Section } from "./section.ts";
 
 const WORD = /[\w.-]+/g;
@@ -25,34 +22,26 @@ const PORT = /^:\d/;
 /** A shell's variable, in braces with an optional default, or bare. */
 const VARIABLE = /\$(?:\{(\w+)(?::?[-=]([^{}]*)|:[^{}]*)?\}|(\w+))/g;
 
-/** The kernel's limit. */
-const HOSTNAME_LENGTH_MAX = 64;
+/** The limit of a DNS label. */
+export const HOSTNAME_LENGTH_MAX = 63;
+/** A global service or a job has its node's ID in the place of a replica's number. */
+const SLOT_LENGTHS = { number: 4, nodeID: 25 } as const;
 
-interface Word {
-  /** In lower case. */
-  readonly name: string;
-  /** Whether the text around it shows that it names a host. Otherwise it may. */
-  readonly isHost: boolean;
-}
-
-function wordsOf(text: string): readonly Word[] {
+/** The words whose surrounding text shows that they name a host, in lower case. */
+function hostsIn(text: string): readonly string[] {
   return [...text.matchAll(WORD)].flatMap(({ 0: word, index }) => {
     const before = text.slice(Math.max(0, index - CONTEXT_LENGTH), index);
     const after = text.slice(index + word.length, index + word.length + CONTEXT_LENGTH);
     // An option may be joined to its value, as in `mysqladmin -hdb`.
-    if (word.startsWith("-h")) return [{ name: word.slice(2).toLowerCase(), isHost: true }];
+    if (word.startsWith("-h")) return word.slice(2).toLowerCase();
     if (BEFORE_OTHER.test(before) || AFTER_USER.test(after)) return [];
     const isHost = PORT.test(after) || BEFORE_HOST.some((pattern) => pattern.test(before));
-    return isHost || index > 0 ? [{ name: word.toLowerCase(), isHost }] : [];
+    return isHost ? word.toLowerCase() : [];
   });
 }
 
-function hostsOf(words: readonly Word[]): readonly string[] {
-  return words.filter(({ isHost }) => isHost).map(({ name }) => name);
-}
-
-/** With the service's variables expanded. */
-function wordsOfCheck(service: Section): readonly Word[] {
+/** The hosts that the service's health check asks. */
+export function hostsOfCheck(service: Section): readonly string[] {
   const check = service.section("healthcheck");
   if (check.flag("disable") === true) return [];
   const variables = service.mapping("environment") ?? {};
@@ -61,24 +50,16 @@ function wordsOfCheck(service: Section): readonly Word[] {
     const value = variables[String(braced ?? bare)];
     return typeof value === "string" ? value : String(fallback ?? all);
   });
-  return wordsOf(expanded);
+  return hostsIn(expanded);
 }
 
-/** The hosts that the service's health check asks. */
-export function hostsOfCheck(service: Section): readonly string[] {
-  return hostsOf(wordsOfCheck(service));
-}
-
-/** The hosts in the service's variables and command, by key. */
-export function hostsOfProgram(
-  service: Section,
-): readonly (readonly [key: string, host: string])[] {
+/** The hosts in the service's variables and command. */
+export function hostsOfProgram(service: Section): readonly string[] {
   const variables = Object.entries(service.mapping("environment") ?? {});
-  const texts = [
-    ...variables.map(([name, value]) => ["environment", `${name}=${String(value)}`] as const),
-    ...["entrypoint", "command"].map((key) => [key, service.texts(key)?.join(" ") ?? ""] as const),
-  ];
-  return texts.flatMap(([key, text]) => hostsOf(wordsOf(text)).map((host) => [key, host] as const));
+  return [
+    ...variables.map(([name, value]) => `${name}=${String(value)}`),
+    ...["entrypoint", "command"].map((key) => service.texts(key)?.join(" ") ?? ""),
+  ].flatMap(hostsIn);
 }
 
 /** The names that Compose resolves to the service's container, in lower case. */
@@ -97,36 +78,11 @@ export function namesOfService(project: Project, key: string): ReadonlySet<strin
   return new Set([...names, ...full].map((name) => name.toLowerCase()));
 }
 
-/** A service that uses its own name gets it as its host name, which /etc/hosts resolves to the task itself. */
-export function hostnameOf(project: Project, key: string, service: Section): string | undefined {
-  const own = namesOfService(project, key);
-  const uses = [
-    ...hostsOfCheck(service).map((host) => ["healthcheck", host] as const),
-    ...hostsOfProgram(service),
-  ].filter(([, host]) => own.has(host));
-  const [from, used] = uses[0] ?? [
-    "healthcheck",
-    wordsOfCheck(service).find(({ name }) => own.has(name))?.name,
-  ];
-  let hostname = service.text("hostname");
-  // Programs tell replicas apart by their host names.
-  const isFree = hostname === undefined && replicasOf(service) <= 1;
-  if (isFree && used !== undefined && used.length <= HOSTNAME_LENGTH_MAX) {
-    hostname = used;
-    service.note(from, `The task gets the host name ${used}, so that this name leads to itself`);
-  }
-  const full = hostname?.toLowerCase();
-  const resolved = [full, full?.split(".")[0]];
-  for (const [where, host] of uses.filter(([, name]) => !resolved.includes(name))) {
-    const problem = `The name ${host} leads only to ready tasks`;
-    const fix = `Write ${hostname === undefined || hostname.includes("{{") ? "localhost" : `localhost or ${hostname}`}`;
-    if (where === "healthcheck")
-      service.lose(where, `${problem}, so the check cannot pass. ${fix}`);
-    else
-      service.note(
-        where,
-        `${problem}, and the program cannot listen at it. ${fix} for the task itself`,
-      );
-  }
-  return hostname;
+/**
+ * The host name of a service with a volume, as "shop-db-1". Docker restarts the same container, and programs such as
+ * RabbitMQ keep their files below its name. Other services keep a name for each task, because two run during an update.
+ */
+export function fixedHostname(service: string, isReplicated: boolean): string {
+  const room = HOSTNAME_LENGTH_MAX - "-".length - SLOT_LENGTHS[isReplicated ? "number" : "nodeID"];
+  return `${service.replaceAll("_", "-").slice(0, room)}-{{.Task.Slot}}`;
 }

@@ -1,9 +1,11 @@
 /** The project's networks, and how each service joins them: `network_mode`, and the names that become aliases. */
+
 import type { Json } from "../../base/data/decode.ts";
 import { isOfIPv6 } from "../../base/net/ip-address.ts";
 import { isPredefined } from "../../shared/cluster/networks/predefined-networks.ts";
 import { adviceFor } from "./advice.ts";
-import { ownName, type Project, stackName } from "./project.ts";
+import { HOSTNAME_LENGTH_MAX } from "./host-names.ts";
+import { ownName, type Project, replicasOf, stackName } from "./project.ts";
 import { compact, type Section } from "./section.ts";
 
 const BRIDGE_OPTION = "com.docker.network.bridge.";
@@ -53,10 +55,18 @@ function namesOf(project: Project, key: string, service: Section, network: strin
     .map((link) => link.split(":"));
   return [
     key,
-    service.text("container_name"),
+    service.text("container_name") ?? containerNameOf(project, key, service),
     service.text("hostname"),
     ...links.map(([linked, alias]) => (linked === key ? alias : undefined)),
   ].flatMap((name) => (name && !name.includes("{{") ? [name] : []));
+}
+
+/** Compose's name for a service's only container. */
+function containerNameOf({ name }: Project, key: string, service: Section): string | undefined {
+  const container = `${name}-${key}-1`;
+  return replicasOf(service) <= 1 && container.length <= HOSTNAME_LENGTH_MAX
+    ? container
+    : undefined;
 }
 
 function attachmentsOfMode(key: string, service: Section, mode: string): Attachments {
@@ -69,6 +79,8 @@ function attachmentsOfMode(key: string, service: Section, mode: string): Attachm
   if (service.has("container_name")) {
     service.note("container_name", "Tasks have names of their own. Use the service's name");
   }
+  if (service.has("links"))
+    service.lose("links", "Names resolve only in the project's networks. Remove network_mode");
   if (mode === "none") {
     service.note("network_mode", "The service gets an internal network of its own");
   } else if (mode.includes(":")) {

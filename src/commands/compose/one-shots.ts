@@ -12,7 +12,7 @@ const CHOICE = 'Write restart: "no" for a program that runs once, or unless-stop
 
 /** The hosts that the project's programs connect to. */
 export function hostsInUse({ services }: Project): ReadonlySet<string> {
-  return new Set([...services.values()].flatMap(hostsOfProgram).map(([, host]) => host));
+  return new Set([...services.values()].flatMap(hostsOfProgram));
 }
 
 /** For a service that is no job. */

@@ -16,7 +16,7 @@ export function hostMountsOf(project: Json): readonly Omit<OwnMount, "name" | "f
   return Object.entries(recordOf(project["services"])).flatMap(([service, definition]) =>
     listOf(recordOf(definition)["volumes"])
       .map(recordOf)
-      .flatMap(({ type, source, target, read_only }) => {
+      .flatMap(({ type, source, target, read_only, bind }) => {
         const volume = recordOf(project["volumes"])[stringOf(source) ?? ""];
         const path = type === "bind" ? stringOf(source) : deviceOf(volume);
         if (path === undefined) return [];
@@ -25,18 +25,35 @@ export function hostMountsOf(project: Json): readonly Omit<OwnMount, "name" | "f
           source: path,
           target: stringOf(target) ?? "",
           isReadOnly: read_only === true,
+          mustExist: recordOf(bind)["create_host_path"] === false,
         };
       }),
   );
 }
 
-/** The absolute sources that Compose would create. It prints `bind` for the short form, which creates them. */
+/** Gives each mount's `bind` an explicit `create_host_path`. Compose leaves out its default, and prints `bind` for the short form too. */
+export function withExplicitCreation(project: Json, byDefault: boolean): Json {
+  const explicit = (mount: Json) =>
+    mount["type"] === "bind" && isRecord(mount["bind"])
+      ? { ...mount, bind: { create_host_path: byDefault, ...mount["bind"] } }
+      : mount;
+  const services = Object.entries(recordOf(project["services"])).map(([key, service]) => {
+    const { volumes } = recordOf(service);
+    return [
+      key,
+      volumes
+        ? { ...recordOf(service), volumes: listOf(volumes).map(recordOf).map(explicit) }
+        : service,
+    ];
+  });
+  return { ...project, services: Object.fromEntries(services) };
+}
+
+/** The absolute sources that Compose would create. */
 export function createdPathsOf(project: Json): readonly string[] {
   const paths = Object.values(recordOf(project["services"]))
     .flatMap((service) => listOf(recordOf(service)["volumes"]).map(recordOf))
-    .filter(
-      ({ type, bind }) => type === "bind" && isRecord(bind) && bind["create_host_path"] !== false,
-    )
+    .filter(({ type, bind }) => type === "bind" && recordOf(bind)["create_host_path"] === true)
     .map(({ source }) => stringOf(source) ?? "");
   return [...new Set(paths)].filter((path) => !SYSTEM_PATH.test(path)).toSorted();
 }

@@ -13,6 +13,8 @@ export interface OwnMount {
   /** Absolute. */
   readonly source: string;
   readonly found: Found;
+  /** The mount has `create_host_path: false`. */
+  readonly mustExist?: boolean;
 }
 
 export type Role =
@@ -25,17 +27,27 @@ const OF_SERVERS = "write an absolute path of the servers";
  * change that. So a missing directory counts as an empty one, and only tracked files belong to the project.
  *
  * 1. A directory is a volume if a service may write to it, or to a directory above it. Its readers mount that volume.
+ *    It stays one while the cluster has that volume, because its writer may be in an inactive profile.
  * 2. Any other directory is sent whole. It must exist, because a clone without it would deploy an empty one.
  * 3. A file is sent if Git tracks it, or if it is read-only and outside such a volume. Another file may be a database.
  */
-export function roleOf(mount: OwnMount, all: readonly OwnMount[]): Role {
+export function roleOf(
+  mount: OwnMount,
+  all: readonly OwnMount[],
+  hasVolume: (name: string) => boolean,
+): Role {
   const { name, source, found, isReadOnly } = mount;
   const refused = (reason: string) => ({ kind: "refused", reason: `${name} ${reason}` }) as const;
-  const outer = all.find((other) => !other.isReadOnly && pathIn(other.source, source));
+  const volumes = all.filter((other) => !other.isReadOnly || hasVolume(other.name));
+  const outer = volumes.find((other) => pathIn(other.source, source));
   switch (found) {
     case "missing":
     case "directory":
-      if (outer !== undefined || all.some((it) => it.source === source && !it.isReadOnly))
+      if (found === "missing" && mount.mustExist && !hasVolume(name))
+        return refused(
+          `does not exist on this machine, and has create_host_path: false. Create it`,
+        );
+      if (outer !== undefined || volumes.some((it) => it.source === source))
         return { kind: "volume" };
       return found === "directory"
         ? { kind: "files" }

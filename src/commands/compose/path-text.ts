@@ -10,15 +10,26 @@ export function filesLine({ files, envFiles }: Pick<ReadFiles, "files" | "envFil
   return `Files: ${[...names, ...envFiles].join(", ")}`;
 }
 
-/** As "the volume shop_data-3fa2c1, new and empty; 2 tracked files lie over it, read-only". */
-export function choiceText({ sent, isSecret, volume }: OwnPath, isNew = false): string {
-  const how = `read-only${isSecret ? ", as a secret" : ""}`;
-  if (volume === undefined) return `${count(sent, "file")} of the release, ${how}`;
+/** As "the volume shop_data-3fa2c1, new; it gets 2 tracked files". */
+export function choiceText({ sent, isSecret, untracked, volume }: OwnPath, isNew = false): string {
+  if (volume === undefined) {
+    const named = untracked[0] === "." ? "it" : shortList(untracked);
+    return [
+      `${count(sent, "file")} of the release, read-only${isSecret ? ", as a secret" : ""}`,
+      ...(untracked.length > 0 ? [`Git does not track ${named}`] : []),
+    ].join("; ");
+  }
   const { name, others } = volume;
+  const state = sent + untracked.length > 0 ? ", new" : ", new and empty";
+  const listed = (paths: readonly string[], fate: string) =>
+    paths.length > 0
+      ? [`${count(paths.length, "untracked file")} ${fate}: ${shortList(paths)}`]
+      : [];
   return [
-    `the volume ${name}${isNew ? ", new and empty" : ""}`,
-    ...(sent > 0 ? [`${count(sent, "tracked file")} over it, ${how}`] : []),
-    ...(others.length > 0 ? [`${count(others.length, "other file")} not sent`] : []),
+    `the volume ${name}${isNew ? state : ""}`,
+    ...(sent > 0 ? [`it gets ${count(sent, "tracked file")}`] : []),
+    ...listed(untracked, "copied once"),
+    ...listed(others, "not sent"),
   ].join("; ");
 }
 

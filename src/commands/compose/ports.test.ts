@@ -14,13 +14,14 @@ const LABEL = "weft.publish.address.8080";
 
 function published(ports: readonly Json[], web: Json = {}, more: Json = {}) {
   const { at, lost } = converted({ web: { ports, ...web } }, more);
+  const { "com.docker.compose.service": _, ...labels } = at("services/web/deploy/labels") as Labels;
   return {
     ports: (at("services/web/ports") ?? []) as readonly {
       target: number;
       published?: number;
       protocol: string;
     }[],
-    labels: (at("services/web/deploy/labels") ?? {}) as Labels,
+    labels,
     lost,
   };
 }

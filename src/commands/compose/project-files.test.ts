@@ -1,4 +1,5 @@
 /** A project's paths, with real directories and Git. */
+
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { chmodSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
@@ -7,9 +8,12 @@ import { dirname, join } from "node:path";
 import { afterEach, beforeEach, it } from "node:test";
 import { type Json, listOf, recordOf } from "../../base/data/decode.ts";
 import { decodePack } from "../../shared/cluster/tasks/packs.ts";
+import { DIRECTORY_LABEL, LAYOUT_LABEL } from "../../shared/cluster/volumes/project-mounts.ts";
 import { convertProject } from "./convert.ts";
+import { createdPathsOf, withExplicitCreation } from "./own-mounts.ts";
 import { examine } from "./own-paths.ts";
 import { withProjectFiles } from "./project-files.ts";
+import { type PlacesInit, volumeNameOf } from "./project-places.ts";
 import { NEWEST, valueAt } from "./testing/conversion.ts";
 
 let directory: string;
@@ -35,7 +39,10 @@ function track(...names: readonly string[]): void {
 }
 
 /** Each mount is "SERVICE SOURCE:TARGET[:ro]". */
-async function converted(mounts: readonly string[], { stack = "shop", service: more = {} } = {}) {
+async function converted(
+  mounts: readonly string[],
+  { stack = "shop", service: more = {}, ...init }: Partial<PlacesInit> & { service?: Json } = {},
+) {
   const own = await Promise.all(
     mounts.map(async (mount) => {
       const [, service = "", name = "", target = "", ro] =
@@ -56,13 +63,23 @@ async function converted(mounts: readonly string[], { stack = "shop", service: m
     return [key, { image: "app", volumes, ...more }];
   });
   const printed = { name: "shop", services: Object.fromEntries(services) };
-  const result = await withProjectFiles(printed, own, { stack, directory: "/content" });
+  const result = await withProjectFiles(printed, own, {
+    stack,
+    directory: "/content",
+    volumes: new Map(),
+    copiesUntracked: false,
+    ...init,
+  });
   const { stack: json, findings } = convertProject(result.project, { ...NEWEST, stackName: stack });
   const short = (text: unknown) => String(text).replace(/-[0-9a-f]{6}/, "");
   const listAt = (path: string): readonly Json[] => listOf(valueAt(json, path)).map(recordOf);
   return {
     ...result,
     listAt,
+    /** The modes and paths of the first volume's directories. */
+    layout: String(
+      recordOf(recordOf(Object.values(recordOf(json["volumes"]))[0])["labels"])[LAYOUT_LABEL],
+    ).replaceAll(/\d+:\d+:(?=\D)/g, ""),
     lost: [...result.refused, ...findings.filter(({ kind }) => kind === "unconverted")].map(
       ({ text }) => text,
     ),
@@ -82,10 +99,10 @@ async function converted(mounts: readonly string[], { stack = "shop", service: m
   };
 }
 
-it("a file becomes one config with its mode, if it is read-only or Git tracks it", async () => {
+it("a file that Git tracks becomes one config with its mode", async () => {
   write({ "init.sql": "a", "app.conf": "b" }, 0o664);
   write({ "run.sh": "c" }, 0o755);
-  track("app.conf");
+  track(".");
   const { listAt, lost, mountsOf } = await converted([
     "db ./init.sql:/a:ro",
     "db ./init.sql:/b:ro",
@@ -134,7 +151,7 @@ it("a read-only directory is sent whole, with empty and large files, links and e
     "/run/weft/packs/site:/www:ro",
     "/run/weft/packs/solo:/solo:ro",
   ]);
-  assert.equal(result.listAt("services/web/configs").length, 4);
+  assert.equal(result.listAt("services/web/secrets").length, 6);
 });
 
 it("a writable directory is one volume for its writers and readers, whatever a run has put there", async () => {
@@ -147,11 +164,11 @@ it("a writable directory is one volume for its writers and readers, whatever a r
   write({ "data/base/1": "rows", "data/.gitkeep": "" });
   track("data/.gitkeep");
   const after = await converted(mounts);
-  assert.deepEqual(after.project, before.project);
+  assert.deepEqual(after.project["services"], before.project["services"]);
   assert.deepEqual([after.parts.size, after.paths[0]?.volume?.others], [0, ["base/1"]]);
 });
 
-it("only the tracked files of a writable directory are sent, and lie over its volume", async () => {
+it("only the tracked files of a writable directory are sent", async () => {
   write({ "conf/sub/app.yml": "a", "conf/sub/state.db": "b", "conf/gone": "c" });
   track("conf/sub/app.yml", "conf/gone");
   rmSync(join(directory, "conf/gone"));
@@ -180,6 +197,77 @@ it("a writable directory inside another mount is the same volume there, and is n
     "thumbs:/www/uploads/thumbs:ro",
   ]);
   assert.deepEqual(mountsOf("app"), ["uploads:/uploads", "thumbs:/uploads/thumbs"]);
+});
+
+it("a file that Git does not track is in no config, and a rollback can return a private one that it tracks", async () => {
+  write({ "app/index": "a", "app/.env": "b", dump: "c" });
+  write({ run: "d" }, 0o600);
+  track("app/index", "run");
+  const result = await converted(["web ./app:/app:ro", "web ./dump:/dump:ro", "web ./run:/run:ro"]);
+  assert.deepEqual(result.listAt("services/web/configs"), []);
+  assert.deepEqual(
+    result.paths.map(({ untracked }) => untracked),
+    [[".env"], ["."], []],
+  );
+  assert.deepEqual(result.packed("run"), [
+    { kind: "file", path: ".", mode: 0o600, data: Buffer.from("d"), isTracked: true },
+  ]);
+});
+
+it("a path whose volume exists stays that volume without its writer, also inside another mount", async () => {
+  write({ "site/index": "a" });
+  const known = (name: string) =>
+    [volumeNameOf(name, "shop"), { hasFiles: true, labels: { [DIRECTORY_LABEL]: name } }] as const;
+  const volumes = new Map([known("./certs"), known("./site/uploads")]);
+  const { mountsOf } = await converted(["web ./certs:/certs:ro", "web ./site:/www:ro"], {
+    volumes,
+  });
+  assert.deepEqual(mountsOf("web"), [
+    "certs:/certs:ro",
+    "/run/weft/packs/site:/www:ro",
+    "uploads:/www/uploads:ro",
+  ]);
+});
+
+it("a new volume gets the empty directories, and the untracked files only on request", async () => {
+  const mounts = ["db ./data:/data"];
+  mkdirSync(join(directory, "data/logs"), { recursive: true, mode: 0o700 });
+  assert.equal((await converted(mounts)).layout, "700:. 700:logs");
+  write({ "data/rows": "a" });
+  assert.equal((await converted(mounts)).layout, "755:.");
+  const copied = await converted(mounts, { copiesUntracked: true });
+  assert.deepEqual(
+    [copied.paths[0]?.untracked, copied.listAt("services/db/secrets").length],
+    [["rows"], 1],
+  );
+  const volumes = new Map([
+    [volumeNameOf("./data", "shop"), { hasFiles: true, labels: { [LAYOUT_LABEL]: "711:0:0:." } }],
+  ]);
+  const later = await converted(mounts, { copiesUntracked: true, volumes });
+  assert.deepEqual([later.parts.size, later.layout], [0, "711:."]);
+});
+
+it("a pointer of Git LFS is not sent", async () => {
+  write({ "site/logo": "version https://git-lfs.github.com/spec/v1\noid sha256:1\nsize 1\n" });
+  await assert.rejects(
+    converted(["web ./site:/www:ro"]),
+    /site\/logo is only a pointer of Git LFS/,
+  );
+});
+
+it("create_host_path: false holds in the output of each Compose", () => {
+  for (const [byDefault, created, kept] of [
+    [false, { create_host_path: true }, {}],
+    [true, {}, { create_host_path: false }],
+  ] as const) {
+    const volumes = [created, kept].map((bind, at) => ({
+      type: "bind",
+      source: `/srv/${at}`,
+      bind,
+    }));
+    const project = withExplicitCreation({ services: { web: { volumes } } }, byDefault);
+    assert.deepEqual(createdPathsOf(project), ["/srv/0"]);
+  }
 });
 
 it("any name gives valid objects", async () => {

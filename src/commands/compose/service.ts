@@ -9,9 +9,9 @@ import { containerLabels } from "./container-options.ts";
 import { becomesJob, deployOf } from "./deploy.ts";
 import { asVariable, withTemplates } from "./escapes.ts";
 import { healthcheckOf } from "./health-check.ts";
-import { hostnameOf } from "./host-names.ts";
+import { fixedHostname } from "./host-names.ts";
 import { volumeLabels } from "./local-volumes.ts";
-import { mountsOf } from "./mounts.ts";
+import { mountsOf, SYSTEM_PATH } from "./mounts.ts";
 import type { Attachments } from "./networks.ts";
 import { examineRestart } from "./one-shots.ts";
 import { referencesOf } from "./payloads.ts";
@@ -31,6 +31,7 @@ const PROXY_LABEL = /^(?:traefik\.|caddy(?:_\d+)?(?:\.|$))/;
 const PLACEHOLDER = /\{\{-? ?(?:index )?\.(?:Service|Node|Task)\./;
 
 export interface ServiceInit {
+  readonly stack: string;
   readonly key: string;
   readonly attachments: Attachments;
   /** See `PortsInit`. */
@@ -50,14 +51,14 @@ export function serviceOf(project: Project, service: Section, init: ServiceInit)
   const { ports, labels } = publishedOf(service, init);
   const after = namesToAwait(project, service);
   const awaited = awaitedOf(project, key);
-  const deploy = deployOf(service, awaited, cli);
+  const deploy = deployOf(service, awaited);
   if (!becomesJob(service, awaited)) examineRestart(project, key, service, init.hostsInUse);
   const isRestarted = recordOf(deploy["restart_policy"])["condition"] !== "none";
   return compact({
     image: imageOf(project, key, service),
     ...commandOf(service),
     ...service.copy(...UNCHANGED),
-    hostname: hostnameOf(project, key, service),
+    hostname: service.text("hostname") ?? hostnameOf(service, init, { volumes, deploy }),
     ...cli.copy(service, "oom_score_adj"),
     environment: environmentOf(service),
     extra_hosts: extraHostsOf(service),
@@ -75,7 +76,7 @@ export function serviceOf(project: Project, service: Section, init: ServiceInit)
       labels: withOwnLabels(service.section("deploy"), {
         ...labels,
         ...volumeLabels(project, service),
-        ...(volumes.some(({ type }) => type !== "tmpfs") && { [COMPOSE_SERVICE_LABEL]: key }),
+        [COMPOSE_SERVICE_LABEL]: key,
         ...(after.length > 0 && { [LABELS.after.name]: after.join() }),
       }),
     }),
@@ -95,6 +96,18 @@ function examine(service: Section, key: string): void {
       "A proxy that reads containers' labels finds only the tasks on its own node. Use weft.http.host, or move them to deploy.labels and let the proxy read services",
     );
   }
+}
+
+/** In the host's network, a container has the host's name. */
+function hostnameOf(
+  service: Section,
+  { stack, key }: ServiceInit,
+  { volumes, deploy }: { readonly volumes: readonly Json[]; readonly deploy: Json },
+): string | undefined {
+  const keepsFiles = ({ type, source, read_only }: Json) =>
+    type !== "tmpfs" && !read_only && typeof source === "string" && !SYSTEM_PATH.test(source);
+  if (!volumes.some(keepsFiles) || service.text("network_mode") === "host") return undefined;
+  return fixedHostname(`${stack}_${stackName(key)}`, deploy["mode"] === undefined);
 }
 
 function imageOf(project: Project, key: string, service: Section): string {

@@ -1,10 +1,13 @@
 /** A script takes the place of Compose. test/e2e/slow/stack-releases.test.ts has real builds. */
+
 import assert from "node:assert/strict";
 import { mkdtempDisposableSync, readFileSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import type { Json } from "../../base/data/decode.ts";
 import { isImageReference } from "../../manager/control/services/image-reference.ts";
+import { stackName } from "../compose/project.ts";
 import { type Build, buildImages, builtImagesOf } from "./built-images.ts";
 
 const PROJECT = {
@@ -16,6 +19,8 @@ const PROJECT = {
     db: { image: "postgres" },
   },
 };
+const imagesOf = (project: Json, stack: string) =>
+  builtImagesOf({ project, stackName: stack, keyInStack: stackName });
 const BUILD: Build = {
   directory: "/srv/shop",
   compose: { command: ["docker-compose"], environment: {} },
@@ -27,7 +32,7 @@ const BUILD: Build = {
     "project-directory": undefined,
   },
   project: PROJECT,
-  images: builtImagesOf(PROJECT, "prod"),
+  images: imagesOf(PROJECT, "prod"),
 };
 
 /** Resolves with the output of the script, and the arguments of `docker` after it. `images` are those that the Engine has. */
@@ -55,7 +60,7 @@ test("a build fails with any exit status but 0, and when Compose is killed", asy
 test("no two deploys or services share a name, and each name is valid", () => {
   const services = { A_b: { build: {} }, "a-b": { build: {} }, _: { build: {} } };
   const names = ["My_.shop", "My_.shop"]
-    .flatMap((stack) => builtImagesOf({ name: "shop", services }, stack))
+    .flatMap((stack) => imagesOf({ name: "shop", services }, stack))
     .map(({ name }) => name);
   assert.equal(new Set(names).size, 6);
   assert.ok(names.every(isImageReference), names.join());

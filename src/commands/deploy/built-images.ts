@@ -1,4 +1,5 @@
 /** The images that a deploy builds. The manager's Engine builds them, so they suit the servers' processor. */
+
 import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
@@ -11,6 +12,7 @@ import {
   type ComposeProgram,
   projectFlags,
 } from "../compose/compose-program.ts";
+import type { ConvertedFiles } from "../compose/convert-files.ts";
 import { formatStack } from "../compose/escapes.ts";
 import { borrowNames } from "./image-tags.ts";
 import type { Workplace } from "./stack-deploy.ts";
@@ -19,6 +21,8 @@ import type { Workplace } from "./stack-deploy.ts";
 export interface BuiltImage {
   /** The service's key in the file. */
   readonly key: string;
+  /** The same in the stack. */
+  readonly stackKey: string;
   /** The key of the service whose `build` makes the image. That is another one if this service only names its image. */
   readonly builder: string;
   /** Only this deploy gives this name. */
@@ -52,7 +56,11 @@ const ENVIRONMENT = {
 };
 
 /** Names the images of the services that have a `build`, or the image of one that has. */
-export function builtImagesOf(project: Json, stack: string): readonly BuiltImage[] {
+export function builtImagesOf({
+  project,
+  stackName: stack,
+  keyInStack,
+}: Pick<ConvertedFiles, "project" | "stackName" | "keyInStack">): readonly BuiltImage[] {
   const day = new Date().toISOString().slice(0, 10).replaceAll("-", "");
   const tag = `${day}-${randomBytes(4).toString("hex")}`;
   const builders = buildersOf(project);
@@ -65,7 +73,12 @@ export function builtImagesOf(project: Json, stack: string): readonly BuiltImage
     const name = buildName(stack, key, tag);
     // Keys such as `a_b` and `a-b` give one name.
     const isTaken = images.some((image) => image.name === name);
-    images.push({ key, builder, name: isTaken ? `${name}-${images.length}` : name });
+    images.push({
+      key,
+      stackKey: keyInStack(key),
+      builder,
+      name: isTaken ? `${name}-${images.length}` : name,
+    });
   }
   return images;
 }
@@ -86,7 +99,7 @@ function imageIn(project: Json, key: string): string | undefined {
 
 export function withBuiltImages(stack: Json, images: readonly BuiltImage[]): Json {
   const services = Object.entries(recordOf(stack["services"])).map(([key, service]) => {
-    const image = images.find((each) => each.key === key)?.name;
+    const image = images.find((each) => each.stackKey === key)?.name;
     return [key, image === undefined ? service : { ...recordOf(service), image }];
   });
   return { ...stack, services: Object.fromEntries(services) };

@@ -1,10 +1,12 @@
 /** Asks the cluster for the facts that `planData` needs, and applies its plan to a deploy. */
-import { listOf, recordOf } from "../../base/data/decode.ts";
+import { posix } from "node:path";
+import { type Json, recordOf } from "../../base/data/decode.ts";
 import { messageOf, NotFoundError } from "../../base/errors.ts";
 import { plainText } from "../../base/text/plain-text.ts";
-import type { VolumesAnswer } from "../../daemon/api/weft/volumes/volumes-answer.ts";
 import { type ClusterData, planData } from "./data-plan.ts";
+import { type ReadImageFiles, withImageFiles } from "./image-files.ts";
 import type { Source } from "./stack-source.ts";
+import { knownVolumesOf, readStackState } from "./stack-state.ts";
 import { imageIn } from "./written-services.ts";
 
 const NOT_PULLED = "  An image that is not built or pulled yet may add a volume for each VOLUME.";
@@ -17,6 +19,7 @@ export interface ClusterDataInit {
     | {
         readonly image: (name: string, login: string) => Promise<unknown>;
         readonly warn: (text: string) => void;
+        readonly files: ReadImageFiles;
       }
     | undefined;
 }
@@ -33,33 +36,39 @@ export async function withPlannedData(
 ): Promise<PlannedSource> {
   const { writes, paths } = source;
   const cluster = await readClusterData(source, init);
-  const { services, lines } = planData(writes.services, paths, cluster);
+  const { services: planned, lines } = planData(writes.services, paths, cluster);
+  const isDeclared = (image: string, path: string) =>
+    cluster.imageVolumes.get(image)?.some((each) => posix.resolve("/", each) === path);
+  const services: Json[] = [];
+  for (const spec of planned) {
+    const stored = cluster.stored.find(({ Name }) => Name === spec["Name"]);
+    const read: ReadImageFiles = async (image, path) =>
+      isDeclared(imageIn(spec), path) ? await init.pull?.files(image, path) : undefined;
+    services.push(await withImageFiles(spec, stored, read));
+  }
   const isOpen = !init.pull && writes.services.some((it) => !cluster.imageVolumes.has(imageIn(it)));
   const all = isOpen ? [...lines, NOT_PULLED] : lines;
   const dataLines = all.length === 0 ? [] : ["Mounts:", ...all];
-  return { ...source, writes: { ...writes, services: [...services] }, dataLines };
+  return { ...source, writes: { ...writes, services }, dataLines };
 }
 
 async function readClusterData(
   { stack, writes }: Source,
   init: ClusterDataInit,
 ): Promise<ClusterData> {
-  const { ask } = init;
-  const filters = JSON.stringify({ label: [`com.docker.stack.namespace=${stack.name}`] });
   const images = [...new Set(writes.services.map(imageIn))];
   const loginOf = (image: string) =>
     writes.logins[String(writes.services.find((spec) => imageIn(spec) === image)?.["Name"])] ?? "";
-  const [stored, { Volumes, Anonymous = {} }, found] = await Promise.all([
-    ask(`/services?filters=${encodeURIComponent(filters)}`),
-    ask("/weft/volumes") as Promise<VolumesAnswer>,
+  const [state, found] = await Promise.all([
+    readStackState(stack.name, init.ask),
     Promise.all(
       images.map(async (image) => ({ image, paths: await volumesOf(image, loginOf(image), init) })),
     ),
   ]);
   return {
-    stored: listOf(stored).map((service) => recordOf(recordOf(service)["Spec"])),
-    volumes: new Set(Volumes.map(({ Name }) => Name)),
-    anonymous: new Map(Object.entries(Anonymous)),
+    stored: state.stored,
+    volumes: knownVolumesOf(state),
+    anonymous: new Map(Object.entries(state.Anonymous ?? {})),
     imageVolumes: new Map(found.flatMap(({ image, paths }) => (paths ? [[image, paths]] : []))),
   };
 }

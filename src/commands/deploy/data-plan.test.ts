@@ -1,15 +1,19 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import type { Json } from "../../base/data/decode.ts";
-import { UNNAMED_LABEL } from "../../shared/cluster/volumes/project-mounts.ts";
+import {
+  COMPOSE_SERVICE_LABEL,
+  UNNAMED_LABEL,
+  UNTRACKED_LABEL,
+} from "../../shared/cluster/volumes/project-mounts.ts";
 import type { OwnPath } from "../compose/project-files.ts";
 import { type ClusterData, planData } from "./data-plan.ts";
-import { mountsIn } from "./written-services.ts";
+import { containerIn, mountsIn, withContainer } from "./written-services.ts";
 
 const NO_PATHS = { own: [], created: [] };
 const EMPTY: ClusterData = {
   stored: [],
-  volumes: new Set(),
+  volumes: new Map(),
   imageVolumes: new Map(),
   anonymous: new Map(),
 };
@@ -21,6 +25,7 @@ const service = (Mounts: readonly Json[] = [], Mode: Json = { Replicated: {} }) 
   Mode,
   TaskTemplate: { ContainerSpec: { Image: "postgres", Mounts } },
 });
+const having = (name: string) => new Map([[name, { hasFiles: true }]]);
 const volume = (Source: string, Target: string) => ({ Type: "volume", Source, Target });
 const sourcesOf = (spec: Json, cluster: ClusterData) =>
   planData([spec], NO_PATHS, cluster)
@@ -28,7 +33,10 @@ const sourcesOf = (spec: Json, cluster: ClusterData) =>
     .map(({ Source }) => Source);
 const directory = (more: Partial<OwnPath["volume"]>) => {
   const kept = { name: "shop_data", others: [], isInGit: true, outer: [], ...more };
-  return { own: [{ name: "./data", sent: 0, isSecret: false, volume: kept }], created: [] };
+  return {
+    own: [{ name: "./data", sent: 0, isSecret: false, untracked: [], volume: kept }],
+    created: [],
+  };
 };
 
 it("an image's VOLUME and a volume without a name get the same name for each replica", () => {
@@ -62,7 +70,7 @@ it("a service keeps that volume while the manager lacks its image", () => {
 
 it("the plan names each new, empty volume once, and no other", () => {
   const spec = service([volume("shop_data", "/a"), volume("shop_new", "/b"), volume("old", "/c")]);
-  const { lines } = planData([spec], directory({}), { ...POSTGRES, volumes: new Set(["old"]) });
+  const { lines } = planData([spec], directory({}), { ...POSTGRES, volumes: having("old") });
   assert.equal(lines.length, 3);
   assert.match(
     lines.join("\n"),
@@ -74,22 +82,31 @@ it("other files stop only the deploy that would create the volume", () => {
   const paths = directory({ others: ["PG_VERSION", "base/1"] });
   assert.throws(
     () => planData([], paths, EMPTY),
-    /2 files that Git does not track: PG_VERSION[^]*absolute path[^]*git add[^]*docker volume create shop_data/,
+    /2 files that Git does not track: PG_VERSION[^]*--copy-untracked[^]*absolute path[^]*git add[^]*docker volume create shop_data/,
   );
-  assert.deepEqual(planData([], paths, { ...EMPTY, volumes: new Set(["shop_data"]) }).lines, [
-    "  ./data: the volume shop_data; 2 other files not sent",
+  assert.deepEqual(planData([], paths, { ...EMPTY, volumes: having("shop_data") }).lines, [
+    "  ./data: the volume shop_data; 2 untracked files not sent: PG_VERSION, base/1",
   ]);
+  const volumes = new Map([
+    ["shop_data", { hasFiles: false, labels: { [UNTRACKED_LABEL]: "key" } }],
+  ]);
+  assert.throws(() => planData([], paths, { ...EMPTY, volumes }), /Pass --copy-untracked again/);
 });
 
 it("a new volume hides no files of an outer one, and a copy without Git removes no tracked files", () => {
   const inner = directory({ outer: ["shop_all"] });
   assert.throws(
-    () => planData([], inner, { ...EMPTY, volumes: new Set(["shop_all"]) }),
+    () => planData([], inner, { ...EMPTY, volumes: having("shop_all") }),
     /hide its present files/,
   );
   const stored = [service([volume("shop_data", "/a"), { Type: "bind", Target: "/a/." }])];
   assert.throws(
-    () => planData([], directory({ isInGit: false }), { ...EMPTY, stored }),
+    () =>
+      planData([], directory({ isInGit: false }), {
+        ...EMPTY,
+        stored,
+        volumes: having("shop_data"),
+      }),
     /Deploy from a clone/,
   );
 });
@@ -101,4 +118,24 @@ it("only the absolute paths that Compose would create are created", () => {
     services.flatMap(mountsIn).map(({ BindOptions }) => BindOptions),
     [{ CreateMountpoint: true }, undefined],
   );
+});
+
+it("a VOLUME gives a converted service a fixed host name, unless it runs with one of its own names", () => {
+  const { TaskTemplate, ...plain } = service();
+  const spec = {
+    ...plain,
+    Labels: { [COMPOSE_SERVICE_LABEL]: "db" },
+    TaskTemplate: { ...TaskTemplate, Networks: [{ Aliases: ["db"] }] },
+  };
+  const hostnameOf = (written: Json, Hostname?: string, cluster = POSTGRES) => {
+    const stored = [withContainer(written, { Hostname })];
+    const [planned = {}] = planData([written], NO_PATHS, { ...cluster, stored }).services;
+    return containerIn(planned)["Hostname"];
+  };
+  assert.deepEqual(
+    [hostnameOf(spec), hostnameOf(spec, "removed"), hostnameOf(spec, "db")],
+    ["shop-db-{{.Task.Slot}}", "shop-db-{{.Task.Slot}}", "db"],
+  );
+  assert.equal(hostnameOf(service()), undefined);
+  assert.equal(hostnameOf(spec, undefined, { ...POSTGRES, imageVolumes: new Map() }), undefined);
 });

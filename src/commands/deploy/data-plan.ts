@@ -1,11 +1,15 @@
 /** Decides where a deploy keeps the stack's data, and describes each choice. Pure. */
+
 import { type Json, recordOf, stringOf } from "../../base/data/decode.ts";
 import { InvalidParameterError } from "../../base/errors.ts";
 import { plainText } from "../../base/text/plain-text.ts";
 import { command } from "../../base/text/shell-command.ts";
-import { OVER_VOLUME } from "../../shared/cluster/tasks/packs.ts";
+import { INTO_VOLUME } from "../../shared/cluster/tasks/packs.ts";
+import { UNTRACKED_LABEL } from "../../shared/cluster/volumes/project-mounts.ts";
 import { choiceText, othersText } from "../compose/path-text.ts";
 import type { OwnPath } from "../compose/project-files.ts";
+import type { KnownVolume } from "../compose/project-places.ts";
+import { withFixedHostname } from "./fixed-hostnames.ts";
 import { SLOT, unnamedPathOf, withNamedVolumes } from "./unnamed-volumes.ts";
 import { imageIn, mountsIn, withMounts } from "./written-services.ts";
 
@@ -19,8 +23,8 @@ export interface ProjectPaths {
 export interface ClusterData {
   /** The specs that the stack's services have. */
   readonly stored: readonly Json[];
-  /** The names of the local volumes of all nodes. */
-  readonly volumes: ReadonlySet<string>;
+  /** The local volumes of all nodes and those that the services mount, by name. */
+  readonly volumes: ReadonlyMap<string, KnownVolume>;
   /** The paths of `VOLUME`, by image. It lacks an image that the manager does not have. */
   readonly imageVolumes: ReadonlyMap<string, readonly string[]>;
   /** The paths of `VOLUME` that tasks have found without a mount, by the service's name. */
@@ -38,13 +42,15 @@ export function planData(
   paths: ProjectPaths,
   cluster: ClusterData,
 ): DataPlan {
-  const mounted = new Set(cluster.stored.flatMap(mountsIn).map(({ Source }) => Source));
   const isNew = (name: string) =>
-    !mounted.has(name) && !cluster.volumes.has(name.replace(SLOT, "1"));
+    ![name, name.replace(SLOT, "1")].some((it) => cluster.volumes.has(it));
   const refusals = paths.own.flatMap((path) => refusalOf(path, isNew, cluster) ?? []);
   if (refusals.length > 0) throw new InvalidParameterError(refusals.join("\n"));
   const services = written.map((spec) =>
-    withCreatedPaths(withNamedVolumes(spec, imageVolumesOf(spec, cluster)), paths),
+    withFixedHostname(
+      withCreatedPaths(withNamedVolumes(spec, imageVolumesOf(spec, cluster)), paths),
+      cluster.stored.find((each) => nameOf(each) === nameOf(spec)),
+    ),
   );
   const sorted = services.toSorted((a, b) => nameOf(a).localeCompare(nameOf(b)));
   const ofPaths = new Set(paths.own.map(({ volume }) => volume?.name));
@@ -118,11 +124,16 @@ function unnamedLines(
 function refusalOf(
   { name, volume }: OwnPath,
   isNew: (volume: string) => boolean,
-  { stored }: ClusterData,
+  { stored, volumes }: ClusterData,
 ): string | undefined {
   if (volume === undefined) return undefined;
-  if (!isNew(volume.name)) {
-    return volume.isInGit || !stored.some((spec) => hasFilesOver(spec, volume.name))
+  const known = volumes.get(volume.name);
+  // No task has started since the deploy with --copy-untracked.
+  const awaitsCopy = known?.hasFiles === false && known.labels?.[UNTRACKED_LABEL] !== undefined;
+  if (awaitsCopy && volume.others.length > 0)
+    return `${name} has not got its untracked files yet. Pass --copy-untracked again`;
+  if (known !== undefined) {
+    return volume.isInGit || !stored.some((spec) => hasTrackedFiles(spec, volume.name))
       ? undefined
       : `${name} is in no Git repository here, so the services would lose its tracked files. Deploy from a clone`;
   }
@@ -137,17 +148,18 @@ function refusalOf(
   }
   if (volume.others.length === 0) return undefined;
   return [
-    plainText(`${othersText(name, volume.others)}. They may be data, and are never sent.`),
+    plainText(`${othersText(name, volume.others)}. They may be data of this machine.`),
+    "  to copy them into the new volume, once: add --copy-untracked",
     "  to use a server's data where it lies: write its absolute path",
     "  to send them as files of the project: add :ro, or run 'git add'",
     empty,
   ].join("\n");
 }
 
-function hasFilesOver(spec: Json, volume: string): boolean {
+function hasTrackedFiles(spec: Json, volume: string): boolean {
   const mounts = mountsIn(spec);
   const targets = new Set(mounts.map(({ Target }) => Target));
   return mounts.some(
-    ({ Source, Target }) => Source === volume && targets.has(`${String(Target)}${OVER_VOLUME}`),
+    ({ Source, Target }) => Source === volume && targets.has(`${String(Target)}${INTO_VOLUME}`),
   );
 }

@@ -51,7 +51,7 @@ export function stageIn(workplace: Workplace): Stage {
   return { ...workplace, lookups: new RegistryLookups(daemonSocketOf(workplace.environment)) };
 }
 
-function daemonSocketOf(environment: NodeJS.ProcessEnv): string {
+export function daemonSocketOf(environment: NodeJS.ProcessEnv): string {
   return (environment["DOCKER_HOST"] ?? "").slice("unix://".length);
 }
 

@@ -2,7 +2,6 @@
 
 import { present } from "../../base/data/defined.ts";
 import type { Service, ServiceSpec } from "../../shared/cluster/objects.ts";
-import { sameValue } from "../../shared/cluster/same-value.ts";
 import { isSameVersion } from "../../shared/cluster/services/same-version.ts";
 import { isCurrent, PAYLOAD_KINDS } from "../store/queries/payload-versions.ts";
 import {
@@ -19,6 +18,7 @@ import { changedSettings } from "./changed-settings.ts";
 import { runningRelease, servicesOfStack } from "./running-release.ts";
 import { works } from "./service-failure.ts";
 import { runsAtWrite } from "./single-runs.ts";
+import { hasSameFiles } from "./stack-rules.ts";
 import { recordRuns } from "./stored-runs.ts";
 import { lastWorkedOf, unprovenAfter } from "./unproven.ts";
 
@@ -83,11 +83,11 @@ function followed(
   return { ...last, state: { ...state, ...present({ hasRecovered }) } };
 }
 
-function repeats(last: Release, specs: readonly ServiceSpec[], { files }: ReleaseOrigin): boolean {
+function repeats(last: Release, specs: readonly ServiceSpec[], origin: ReleaseOrigin): boolean {
   const isKnown = (spec: ServiceSpec) =>
     last.specs.some((other) => other.name === spec.name && isSameVersion(other, spec));
   const stands = last.state.kind === "good" || last.state.kind === "under way";
-  return stands && specs.every(isKnown) && sameValue(last.files, files);
+  return stands && specs.every(isKnown) && hasSameFiles(last, origin);
 }
 
 /** Gives `weft rollback` a target in a stack that other commands have deployed. */

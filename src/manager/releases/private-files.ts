@@ -1,4 +1,4 @@
-/** Keeps the private files of a project's directories through a rollback, as other secrets keep their values. */
+/** Keeps a project's private files that Git does not track through a rollback, as other secrets keep their values. */
 import type { SecretID } from "../../base/ids.ts";
 import { PAYLOAD_BYTES_MAX } from "../../shared/cluster/objects/payload.ts";
 import type { ContainerSpec, ServiceSpec } from "../../shared/cluster/objects.ts";
@@ -53,7 +53,7 @@ function mergedPack(
   const pack = encodePack(
     decodePack(oldBytes).map((entry) => {
       const later = privates.get(entry.path);
-      return entry.kind === "file" && later?.kind === "file" ? later : entry;
+      return entry.kind === "file" && later?.kind === "file" && !later.isTracked ? later : entry;
     }),
   );
   if (pack.equals(oldBytes)) return undefined;

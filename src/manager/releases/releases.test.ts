@@ -459,6 +459,7 @@ describe("a rollback", () => {
         { kind: "directory", path: ".", mode: 0o755 },
         { kind: "file", path: "key.pem", mode: 0o600, data: Buffer.from(key) },
         { kind: "file", path: "page", mode: 0o644, data: Buffer.from(page) },
+        { kind: "file", path: "run", mode: 0o700, data: Buffer.from(page), isTracked: true },
       ]).toString("base64");
     const container = {
       Secrets: [{ SecretID: "x", SecretName: "conf.0", File: { Name: `${packSource("conf")}/0` } }],

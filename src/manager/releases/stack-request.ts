@@ -48,13 +48,15 @@ const settings = struct("weft.DeployRequest", {
   logins: required("Logins", labels, {}),
   isNamed: required("IsNamed", flag, false),
   files: required("Files", texts, []),
+  envFiles: required("EnvFiles", texts, []),
+  remotes: required("Remotes", texts, []),
   user: required("User", text, ""),
   commit: required("Commit", text, ""),
 });
 
 export function decodeDeploy(stack: string, body: Json): DeployRequest {
-  const { files, user, commit, ...others } = decodeValue(settings, body);
-  const origin = { files, user, ...present({ commit }) };
+  const { files, envFiles, remotes, user, commit, ...others } = decodeValue(settings, body);
+  const origin = { files, user, ...present({ commit, envFiles, remotes }) };
   checkDefinitionSize("the release", origin);
   const specs = decodeAll(serviceSpec, body["Services"]).map(inStoredForm);
   const names = specs.map(({ name }) => name);

@@ -6,7 +6,7 @@ import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { isJob, type Service, type ServiceSpec } from "../../shared/cluster/objects.ts";
 import { sameValue } from "../../shared/cluster/same-value.ts";
 import { canonicalSource, writtenMountsOf } from "../../shared/cluster/volumes/twin-tasks.ts";
-import { releasesOf } from "../store/records/releases.ts";
+import { type ReleaseOrigin, releasesOf } from "../store/records/releases.ts";
 import type { Snapshot } from "../store/store.ts";
 import { servicesOfStack } from "./running-release.ts";
 import type { DeployRequest } from "./stack-request.ts";
@@ -17,16 +17,42 @@ export function otherFilesRefusals(snapshot: Snapshot, request: DeployRequest): 
   const services = servicesOfStack(snapshot, stack);
   if (request.isNamed || origin.files.length === 0 || services.size === 0) return [];
   const fix = `Confirm it with --stack ${stack}, or name another stack with that option`;
-  const files = releasesOf(snapshot, stack).at(-1)?.files ?? [];
+  const releases = releasesOf(snapshot, stack);
+  const files = releases.at(-1)?.files ?? [];
   if (files.length > 0) {
-    if (sameValue(files.toSorted(), origin.files.toSorted())) return [];
-    return [`stack ${stack}: it was last deployed from ${files.join(" and ")}. ${fix}`];
+    const deploys = releases.filter(({ repeats }) => repeats === undefined);
+    const other = sameValue(files.toSorted(), origin.files.toSorted())
+      ? otherSourceOf(deploys, origin)
+      : `from ${files.join(" and ")}`;
+    return other === undefined ? [] : [`stack ${stack}: it was last deployed ${other}. ${fix}`];
   }
   // Docker's commands record no files.
   const names = [...specs.map(({ name }) => name), ...inactive];
   if (!prunes || names.some((name) => services.has(name))) return [];
   const all = shortList([...services.keys()].toSorted());
   return [`stack ${stack}: --prune would remove all its services, ${all}. ${fix}`];
+}
+
+/** Files of the same names may belong to another repository, or lack their variables. A further `.env` empties nothing. */
+function otherSourceOf(
+  deploys: readonly ReleaseOrigin[],
+  origin: ReleaseOrigin,
+): string | undefined {
+  const { remotes = [] } = deploys.findLast((each) => each.remotes !== undefined) ?? {};
+  if (remotes.length > 0 && origin.remotes?.every((remote) => !remotes.includes(remote)))
+    return `from the repository ${remotes.join(" or ")}`;
+  const missing = deploys.at(-1)?.envFiles?.filter((file) => !origin.envFiles?.includes(file));
+  return missing?.length ? `with ${missing.join(" and ")}, which this deploy lacks` : undefined;
+}
+
+/** Whether a deploy without changes needs no record of its own. A rollback records only the names of the files. */
+export function hasSameFiles(last: ReleaseOrigin, origin: ReleaseOrigin): boolean {
+  const sourceOf = ({ envFiles = [], remotes = [] }: ReleaseOrigin) => [envFiles, remotes];
+  const isRollback = (last.repeats ?? origin.repeats) !== undefined;
+  return (
+    sameValue(last.files, origin.files) &&
+    (isRollback || sameValue(sourceOf(last), sourceOf(origin)))
+  );
 }
 
 /** A renamed service would write the same files as its earlier self, or wait for it. A held one runs no task. */
@@ -51,11 +77,11 @@ export function sharedMountRefusals(
     );
 }
 
-/** Colleagues with different CLIs convert one migration to a job and to a service. Docker's own text does not name that cause. */
+/** A service becomes a job when another one waits for its end. Docker's own text names no way out. */
 export function refuseOtherMode(stored: ServiceSpec, spec: ServiceSpec): void {
   if (isJob(stored) === isJob(spec)) return;
   const [has, gets] = isJob(stored) ? ["a job", "a service"] : ["a service", "a job"];
   throw new InvalidParameterError(
-    `it is ${has}, and cannot become ${gets}. A Compose project has jobs only with Docker's CLI 23 or later, so deploy with such a CLI everywhere. To change the mode, first run ${command("docker", "service", "rm", spec.name)}`,
+    `it is ${has}, and cannot become ${gets}. To change the mode, first run ${command("docker", "service", "rm", spec.name)}`,
   );
 }

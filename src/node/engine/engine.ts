@@ -19,7 +19,6 @@ import type {
   Ulimit,
 } from "../../shared/cluster/objects.ts";
 import type { ContainerOptions } from "../../shared/cluster/tasks/container-labels.ts";
-import type { PackEntry } from "../../shared/cluster/tasks/packs.ts";
 import type { ContainerNames } from "../../shared/cluster/tasks/task-names.ts";
 import type { PluginRecords } from "../../shared/plugins/network-plugin.ts";
 
@@ -87,10 +86,6 @@ export interface ContainerConfig {
 export interface ContainerMount extends Mount {
   /** A file that Weft has made for this container alone. The Engine may change its SELinux label. */
   readonly isOwnFile?: true;
-  /** Such a file is a directory, which needs the mount points of the mounts in it. */
-  readonly isOwnDirectory?: true;
-  /** The directories and links that a volume gets, because they cannot be mounted. */
-  readonly skeleton?: readonly PackEntry[];
 }
 
 /** A user and a group of the host. */
@@ -106,6 +101,8 @@ export interface ContainerNetwork {
   readonly addresses: readonly string[];
   /** The ingress network, which connects published ports. Other tasks cannot reach the container there. */
   readonly isMesh?: true;
+  /** Further names that the container's own /etc/hosts has for these addresses. */
+  readonly ownNames?: readonly string[];
   /** Prefix of the interface's name; `eth` when absent. */
   readonly interfacePrefix?: string;
   /** The service's `driver_opts` for this network. */

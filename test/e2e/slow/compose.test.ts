@@ -1,15 +1,10 @@
-/** `weft compose convert` and `weft deploy` with the real Compose and Docker's CLIs. */
+/** `weft compose convert` and `weft deploy` with the real Compose and Docker's CLI. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { REPOSITORY } from "../../../src/lab/directories.ts";
-import {
-  COMPOSE,
-  composeUnavailable,
-  DEBIAN_CLI,
-  NEWEST_CLI,
-} from "../../../src/lab/docker-clis.ts";
+import { COMPOSE, composeUnavailable, NEWEST_CLI } from "../../../src/lab/docker-clis.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
 import { Swarm } from "../../support/swarm.ts";
@@ -41,12 +36,12 @@ describe("a Compose project", {
 }, () => {
   let swarm: Swarm;
 
-  /** Runs commands with Compose as a plugin of this CLI. */
-  async function sh(script: string, { cli = NEWEST_CLI, stdin = "" } = {}) {
+  /** Runs commands with Compose as a plugin of the newest CLI. */
+  async function sh(script: string, { stdin = "" } = {}) {
     const env = {
       PATH: [
         join(REPOSITORY, "bin"),
-        dirname(cli),
+        dirname(NEWEST_CLI),
         dirname(process.execPath),
         "/usr/bin",
         "/bin",
@@ -172,15 +167,7 @@ describe("a Compose project", {
     const earlier = [await specs(), await tasks()];
     await sh(`cd ${SHOP}; ${DEPLOY} --detach=false`);
     assert.deepEqual([await specs(), await tasks()], earlier);
-  });
-
-  it("is accepted from the oldest CLI, with a profile", async () => {
     await swarm.remove(...SERVERS, "shop_migrate");
-    const convert = `weft compose convert -f ${SHOP}/compose.yaml --profile debug --content-dir /run/shop`;
-    await sh(`${convert} | docker stack deploy -c - old`, { cli: DEBIAN_CLI });
-    await running("old_app-test");
-    assert.equal((await swarm.tasks("old_migrate"))[0]?.Status.State, "complete");
-    assert.equal((await swarm.tasks("old_debug")).length, 1);
   });
 
   it("survives a slow start, and passes a check of its own name", async () => {

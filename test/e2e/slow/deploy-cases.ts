@@ -9,7 +9,6 @@ import {
   sshdUnavailable,
 } from "../../support/lab-laptop.ts";
 import type { Swarm } from "../../support/swarm.ts";
-import { projectPathCases } from "./project-path-cases.ts";
 
 const WAIT = { timeoutMs: 300_000 };
 const COMPOSE_FILE = `
@@ -138,7 +137,7 @@ export function deployCases(swarmOf: () => Swarm): void {
       assert.deepEqual(await taskIDs("notes_web"), web);
       assert.match(
         await succeeds("echo second > real-page; weft deploy"),
-        /notes_web +change configs\n +notes_worker +unchanged\n/,
+        /notes_web +change secrets\n +notes_worker +unchanged\n/,
       );
       assert.equal(await page(), "second");
       assert.deepEqual(await taskIDs("notes_worker"), worker);
@@ -157,10 +156,7 @@ export function deployCases(swarmOf: () => Swarm): void {
       const count = () => follower.output().split("worker is up").length - 1;
       await until(() => count() === 1, { what: "the last line", ...WAIT });
       const logins = laptop.logins(swarm.manager);
-      const printed = await succeeds("echo ENV VERSION=2 >> Dockerfile; weft deploy", {
-        cli: "debian",
-      });
-      // This CLI asks the daemon at each of its starts.
+      const printed = await succeeds("echo ENV VERSION=2 >> Dockerfile; weft deploy");
       assert.equal(laptop.logins(swarm.manager) - logins, 1);
       assert.match(printed, /notes_web +change .*image.*\n +notes_worker +change .*image/);
       await until(() => count() === 2, { what: "the new task's line", ...WAIT });
@@ -208,7 +204,7 @@ echo '{"credsStore":"gone","currentContext":"n1"}' > ~/broken/config.json`;
 
     it("returns to an earlier release without the project", async () => {
       const rollBack = (flag: string) => succeeds(`cd /; weft rollback notes 1 ${flag}`);
-      assert.match(await rollBack("--dry-run"), /back to release 1\n +notes_web +change .*configs/);
+      assert.match(await rollBack("--dry-run"), /back to release 1\n +notes_web +change .*secrets/);
       assert.equal(await page(), "second");
       assert.match(await rollBack(""), /\nRelease 6\n[^]*notes_worker is healthy/);
       assert.equal(await page(), "first");
@@ -264,14 +260,11 @@ echo '{"credsStore":"gone","currentContext":"n1"}' > ~/broken/config.json`;
       await swarm.remove("notes_slots");
     });
 
-    projectPathCases(() => ({ swarm, laptop }));
-
     it("lets 'weft compose convert --strict' pass only the paths that reach the nodes", async () => {
       const logins = laptop.logins(swarm.manager);
-      for (const cli of ["debian", "newest"] as const) {
-        const stack = await succeeds("weft compose convert --strict", { cli });
-        assert.match(stack, /"file": ".*\/notes\/page"/);
-      }
+      assert.match(await succeeds("weft compose convert --strict"), /"file": ".*\/notes\/page"/);
+      const old = await run("weft compose convert", { cli: "debian" });
+      assert.match(old.stderr, /needs Docker's CLI 23 or later/);
       assert.equal(laptop.logins(swarm.manager), logins);
       await succeeds("sed -i /COMPOSE_FILE/d .env");
       for (const command of [

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { REPOSITORY } from "../../../src/lab/directories.ts";
-import { COMPOSE, DEBIAN_CLI } from "../../../src/lab/docker-clis.ts";
+import { COMPOSE, DEBIAN_CLI, NEWEST_CLI } from "../../../src/lab/docker-clis.ts";
 import { Host } from "../../../src/lab/host.ts";
 import type { Lab } from "../../../src/lab/lab.ts";
 import type { RunResult } from "../../../src/lab/process.ts";
@@ -32,6 +32,8 @@ export interface GuideOptions {
 /** These change nothing, so they are repeated until they print what the page shows. */
 const QUERY =
   /^(curl|dig|weft (why|mesh|trace|status)|(docker|weft)( \w+)? (ls|ps|services|inspect|logs|status))\b/;
+/** A Compose project needs a newer CLI than Debian 12 has. */
+const NEEDS_NEWER_CLI = /\bweft (compose|deploy)\b/;
 /** A step fails after this time. */
 const STEP_MS = Number(process.env["WEFT_GUIDE_SECONDS"] ?? 240) * 1000;
 
@@ -129,7 +131,7 @@ export class Guide {
     // `weft setup` installs this CLI, and it is the oldest one that readers have.
     const script = [
       `mkdir -p ${this.directory}; cd ${this.directory}; exec 2>&1`,
-      `PATH="${REPOSITORY}/bin:${dirname(DEBIAN_CLI)}:${dirname(COMPOSE)}:$PATH"`,
+      `PATH="${REPOSITORY}/bin:${dirname(NEEDS_NEWER_CLI.test(text) ? NEWEST_CLI : DEBIAN_CLI)}:${dirname(COMPOSE)}:$PATH"`,
       text,
     ].join("\n");
     const env = { DOCKER_HOST: "unix:///run/weft.sock", ...this.#options.env };
@@ -143,7 +145,8 @@ export class Guide {
     const manager = this.#lab.hosts.find(({ name }) => name === (machines?.["n1"] ?? "n1"));
     if (/\b(docker|weft|ssh) /.test(text)) await follow(laptop, manager ?? assert.fail("no n1"));
     const own = `mkdir -p ${directory}; chown -R ${LAPTOP_USER} ${directory}; exec "$@"`;
-    const argv = laptop.argv(`exec 2>&1\n${text}`, { directory, env });
+    const cli = NEEDS_NEWER_CLI.test(text) ? "newest" : "debian";
+    const argv = laptop.argv(`exec 2>&1\n${text}`, { directory, env, cli });
     return await laptop.machine.exec(["sh", "-ec", own, "sh", ...argv], { timeoutMs: STEP_MS });
   }
 

@@ -9,6 +9,8 @@ import {
   type Mount,
   type PayloadKind,
 } from "../../../shared/cluster/objects.ts";
+import { packKeyOf } from "../../../shared/cluster/tasks/packs.ts";
+import { isComposeService } from "../../../shared/cluster/volumes/project-mounts.ts";
 import { type Advice, advice, update } from "../commands.ts";
 import { captured, type Evidence, type Reason } from "./reason.ts";
 
@@ -80,6 +82,13 @@ function accessReason(evidence: Evidence, line: string): Reason | undefined {
     return mount && foreignMount(evidence, mount);
   }
   if (!READ_ONLY.test(line)) return undefined;
+  const isFile = file !== undefined || (mount?.target === path && packKeyOf(mount) !== undefined);
+  if (isFile && isComposeService(evidence.service.spec.labels)) {
+    return {
+      problem: `the program writes to ${path}, and a single mounted file is always read-only`,
+      fix: "Put the file into a directory of the project, and mount that directory without :ro.",
+    };
+  }
   if (file !== undefined) {
     return {
       problem: `the program writes to the ${file.kind} ${file.source}, which is always read-only`,

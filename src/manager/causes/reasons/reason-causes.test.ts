@@ -3,6 +3,7 @@ import { it } from "node:test";
 import * as fc from "fast-check";
 import type { ConfigID, NetworkID } from "../../../base/ids.ts";
 import type { ContainerSpec, Service, TaskFindings } from "../../../shared/cluster/objects.ts";
+import { packSource } from "../../../shared/cluster/tasks/packs.ts";
 import {
   makeNetwork,
   makeNode,
@@ -80,6 +81,25 @@ it("the errors of common programs lead to their reason", async () => {
   };
   for (const [log, expected] of Object.entries(logs))
     assert.match(await causesOf({ log }), expected, log);
+});
+
+it("a failed write to a project's single file names the way out", async () => {
+  const file = { name: "/etc/app.ini", uid: "0", gid: "0", mode: 0o644 };
+  const configs = [{ configID: "c" as ConfigID, configName: "app.ini", file }];
+  const mounts = [
+    { type: "bind", source: packSource("a"), target: file.name, readOnly: true },
+  ] as const;
+  for (const mounted of [{ configs }, { mounts }]) {
+    const log = "/etc/app.ini: Read-only file system";
+    const { causes } = await diagnosisOf(
+      { ...mounted, log },
+      { "com.docker.compose.service": "web" },
+    );
+    assert.match(
+      causes.map(({ problem }) => problem).join(),
+      /app\.ini, and a single mounted file/,
+    );
+  }
 });
 
 it("an error that the cluster does not explain gets no advice", async () => {

@@ -40,6 +40,10 @@ export interface ReleaseOrigin {
   readonly user: string;
   /** Without their directories, which differ between machines. */
   readonly files: readonly string[];
+  /** The files with variables, such as `.env`. A rollback has none. */
+  readonly envFiles?: readonly string[];
+  /** The remotes of the Git repository, as "team/shop". A rollback has none. */
+  readonly remotes?: readonly string[];
   /** Git's, as "251a1a0" or "251a1a0 with changes". */
   readonly commit?: string;
   /** The release that `weft rollback` has committed again. */

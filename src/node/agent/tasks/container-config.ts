@@ -16,6 +16,7 @@ import {
 import { stopGraceMsOf } from "../../../shared/cluster/tasks/stop-times.ts";
 import { taskName } from "../../../shared/cluster/tasks/task-names.ts";
 import { expandTemplates, type TemplateNode } from "../../../shared/cluster/tasks/template.ts";
+import { isComposeService } from "../../../shared/cluster/volumes/project-mounts.ts";
 import { ALIASES_OPTION, INTERFACE_OPTION } from "../../../shared/plugins/network-plugin.ts";
 import type { ContainerConfig, ContainerNetwork } from "../../engine/engine.ts";
 
@@ -48,12 +49,25 @@ export function hostPortsOf(task: Task): readonly PortConfig[] {
   return (task.endpoint?.ports ?? []).filter(({ publishMode }) => publishMode === "host");
 }
 
+type NamedNetwork = { readonly id: string; readonly name: string };
+
+function attachmentOf({ spec }: Task, { id, name }: NamedNetwork) {
+  return spec.networks?.find(({ target }) => target === id || target === name);
+}
+
+/**
+ * Under Compose, a program can listen at its service's names, and its health check can ask them. The virtual IP allows
+ * neither. A task of `weft run` is a client of its service.
+ */
+function ownNamesOf(task: Task, network: NamedNetwork): readonly string[] {
+  const isReplica = isComposeService(task.serviceAnnotations.labels) && task.oneOff === undefined;
+  const aliases = (isReplica && attachmentOf(task, network)?.aliases) || [];
+  return aliases.filter((alias) => /^[\w.-]+$/.test(alias));
+}
+
 /** The service's options for one network. It cannot set Weft's own. */
-function driverOptsOf(
-  { spec }: Task,
-  { id, name }: { readonly id: string; readonly name: string },
-): Pick<ContainerNetwork, "driverOpts"> {
-  const given = spec.networks?.find(({ target }) => target === id || target === name)?.driverOpts;
+function driverOptsOf(task: Task, network: NamedNetwork): Pick<ContainerNetwork, "driverOpts"> {
+  const given = attachmentOf(task, network)?.driverOpts;
   const options = Object.entries(given ?? {}).filter(
     ([key]) => ![INTERFACE_OPTION, ALIASES_OPTION].includes(key),
   );
@@ -91,6 +105,7 @@ export function containerConfigOf(
     name: network.name,
     addresses: addresses.map(withoutPrefixLength),
     ...(network.overlay === true ? driverOptsOf(task, network) : meshInterfaceOf(task)),
+    ...present({ ownNames: ownNamesOf(task, network) }),
   }));
   const local = (task.localNetworks ?? []).map((network) => ({
     name: network.name,

@@ -10,9 +10,10 @@ import { placeholderNetworkOf } from "../engine-networks.ts";
 import type { FactReader } from "../facts.ts";
 import { TaskImage, type TaskImageComponents, type TaskImageEvents } from "../images/task-image.ts";
 import type { NodeVolumes } from "../node-volumes.ts";
+import { ProjectDirectories } from "../project-files/project-directories.ts";
 import { containerConfigOf } from "./container-config.ts";
 import type { TaskFiles } from "./task-files.ts";
-import { requireEndOfRestores, requireSoleWriter } from "./volume-checks.ts";
+import { requireEndOfRestores, requireImagesFiles, requireSoleWriter } from "./volume-checks.ts";
 
 export interface ContainerPreparationComponents extends TaskImageComponents {
   readonly facts: FactReader;
@@ -29,11 +30,13 @@ interface PreparationEvents extends TaskImageEvents {
 export class ContainerPreparation {
   readonly #components: ContainerPreparationComponents;
   readonly #image: TaskImage;
+  readonly #directories: ProjectDirectories;
   readonly #onStep: PreparationEvents["onStep"];
 
   constructor(components: ContainerPreparationComponents, events: PreparationEvents) {
     this.#onStep = events.onStep;
     this.#components = components;
+    this.#directories = new ProjectDirectories(components);
     this.#image = new TaskImage(components, events);
   }
 
@@ -53,7 +56,18 @@ export class ContainerPreparation {
     await this.#provideNetworks(task);
     this.#onStep("container");
     requireSoleWriter(task, this.#components.facts.now.tasks.values());
+    await this.#directories.prepare(task);
+    await requireImagesFiles(this.#components.engine, mounts);
     return { ...config, mounts, image };
+  }
+
+  /** Copies the release's files into the volumes of the project's directories. Call it just before the start. */
+  async copyProjectFiles(task: Task): Promise<void> {
+    await this.#directories.copy(task, async () => {
+      const files = await this.provideFiles(task);
+      const { mounts } = containerConfigOf(task, this.#node(), { files });
+      return await this.#components.files.withPacks(task, mounts);
+    });
   }
 
   /** Resolves with the mounts of the task's secrets and configs. */

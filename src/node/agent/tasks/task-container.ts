@@ -169,6 +169,7 @@ export class TaskContainer {
     // The files that a task of `weft run` leaves count as a user's, so they can replace lost ones.
     if (!this.#machine.mustStop && this.#machine.task.oneOff === undefined)
       await this.#components.copies.record(this.#machine.task);
+    if (!this.#machine.mustStop) await this.#preparation.copyProjectFiles(this.#machine.task);
     if (this.#machine.mustStop) return;
     this.#watches.noteStart();
     this.#watches.wait.begin("start");

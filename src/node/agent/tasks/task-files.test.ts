@@ -7,7 +7,7 @@ import { afterEach, beforeEach, test } from "node:test";
 import { SystemError, UnavailableError } from "../../../base/errors.ts";
 import { silentLogger } from "../../../base/logger.ts";
 import type { ConfigReference, SecretReference } from "../../../shared/cluster/objects.ts";
-import { encodePack, OVER_VOLUME, packSource } from "../../../shared/cluster/tasks/packs.ts";
+import { encodePack, INTO_VOLUME, packSource } from "../../../shared/cluster/tasks/packs.ts";
 import { NO_PAYLOADS } from "../../../shared/protocol/assignment.ts";
 import { FakeNode } from "../testing/fake-node.ts";
 import { makeMesh, makeTask } from "../testing/fakes.ts";
@@ -71,7 +71,7 @@ test("a task reads its secrets and configs where it asked for them, with their m
   assert.equal(statSync(join(directory, "secrets")).mode & 0o7777, 0o700);
 });
 
-test("a pack is one mount, or one for each file over a volume, and its private files are secrets", async () => {
+test("a pack is one mount, but none for a volume, and its private files are secrets", async () => {
   const pack = encodePack([
     { kind: "directory", path: ".", mode: 0o755 },
     { kind: "file", path: "key", mode: 0o600, data: Buffer.from("hush") },
@@ -81,13 +81,15 @@ test("a pack is one mount, or one for each file over a volume, and its private f
   const mounts = [
     { type: "bind", source, target: "/whole" },
     { type: "volume", source: "data", target: "/data" },
-    { type: "bind", source, target: `/data${OVER_VOLUME}` },
+    { type: "bind", source, target: `/data${INTO_VOLUME}` },
   ] as const;
   const part = (id: string, name: string) => ({
     ...secret(id, id),
     file: { name, uid: "0", gid: "0", mode: 0o444 },
   });
-  const task = reading([part("s2", `${source}/1`), part("s1", `${source}/0`)]);
+  const plain = reading([part("s2", `${source}/1`), part("s1", `${source}/0`)]);
+  const containerSpec = { ...plain.spec.containerSpec, mounts };
+  const task = { ...plain, spec: { ...plain.spec, containerSpec } };
   const files = new TaskFiles({
     directory: join(directory, "packs"),
     log: silentLogger,
@@ -104,9 +106,9 @@ test("a pack is one mount, or one for each file over a volume, and its private f
   const made = await files.withPacks(task, mounts);
   assert.deepEqual(
     made.map(({ target }) => target),
-    ["/data", "/whole", "/data/key", "/data/run"],
+    ["/whole", "/data"],
   );
-  const run = join(made[1]?.source ?? "", "run");
+  const run = join(made[0]?.source ?? "", "run");
   assert.deepEqual([readFileSync(run, "utf8"), statSync(run).mode & 0o777], ["open", 0o755]);
   assert.deepEqual(await files.secretsOf(task), ["hush"]);
 });

@@ -3,6 +3,7 @@
  * comes from managers and is stored nowhere else. The files outlive the daemon and are removed when the task ends, so the
  * Engine refuses to start its container again.
  */
+
 import { mkdir, open, readdir, readFile, rename, rm, stat, writeFile } from "node:fs/promises";
 import { join, posix } from "node:path";
 import { ensureInMemory } from "../../../base/disk/memory-directory.ts";
@@ -13,6 +14,7 @@ import type { FileTarget, Task } from "../../../shared/cluster/objects.ts";
 import {
   decodePack,
   encodePack,
+  isCopied,
   packKeyOf,
   packPartOf,
   privateEntriesOf,
@@ -21,7 +23,9 @@ import { expandPayload, type ReadPayload } from "../../../shared/cluster/tasks/p
 import type { TemplateNode } from "../../../shared/cluster/tasks/template.ts";
 import type { Payloads } from "../../../shared/protocol/assignment.ts";
 import type { ContainerMount, Engine, FileOwner } from "../../engine/engine.ts";
-import { ownMount, unpack, withPack } from "./task-packs.ts";
+import type { Pack } from "../project-files/directory-volume.ts";
+import { makeMountPoints } from "../project-files/mount-points.ts";
+import { ownMount, unpack } from "./task-packs.ts";
 
 const DIRECTORY_MODE = 0o700;
 const PERMISSIONS = 0o777;
@@ -92,17 +96,26 @@ export class TaskFiles {
     task: Task,
     mounts: readonly ContainerMount[],
   ): Promise<readonly ContainerMount[]> {
-    const directory = join(this.#directory, task.id);
-    let result = mounts;
-    for (const [key, parts] of packsAmong(filesOf(task))) {
-      const pack = {
-        source: unpackedIn(directory, parts),
-        entries: await readPack(directory, parts),
-      };
-      for (const mount of mounts.filter((each) => packKeyOf(each) === key))
-        result = withPack(result, mount, pack);
-    }
+    const packs = packsAmong(filesOf(task));
+    const result = mounts
+      .filter((mount) => !isCopied(mount))
+      .map((mount) => {
+        const parts = packs.get(packKeyOf(mount) ?? "");
+        if (parts === undefined) return mount;
+        const source = unpackedIn(join(this.#directory, task.id), parts);
+        return ownMount(source, posix.resolve("/", mount.target));
+      });
+    for (const mount of result.filter((each) => !mounts.includes(each)))
+      await makeMountPoints(mount.source ?? "", mount, result);
     return result;
+  }
+
+  /** A pack that the task's volume gets. Call it after `provide`. */
+  async packOf(task: Task, key: string): Promise<Pack> {
+    const parts = packsAmong(filesOf(task)).get(key) ?? [];
+    const entries = await readPack(join(this.#directory, task.id), parts);
+    const root = await this.#engine.containerRoot();
+    return { entries, owner: ownerOnHost((parts[0] as TaskFile).target, root) };
   }
 
   /** The task's secrets as it reads them. Undefined if they are gone. A later `release` waits for this. */
@@ -173,7 +186,10 @@ export class TaskFiles {
       const content = contents[index] as Uint8Array;
       await writeOne(join(unfinished, file.entry), file.target, content, root);
     }
-    for (const parts of packsAmong(files).values()) await unpackIn(unfinished, parts, root);
+    const { mounts = [] } = reader.task.spec.containerSpec;
+    const mounted = mounts.filter((mount) => !isCopied(mount)).map(packKeyOf);
+    for (const [key, parts] of packsAmong(files))
+      if (mounted.includes(key)) await unpackIn(unfinished, parts, root);
     await rename(unfinished, directory);
   }
 

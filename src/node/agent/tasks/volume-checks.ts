@@ -1,6 +1,6 @@
 /** Compares a task's named volumes with those of the Engine, which creates a missing one and ignores changed options. */
 
-import { UnavailableError } from "../../../base/errors.ts";
+import { ConflictError, UnavailableError } from "../../../base/errors.ts";
 import { isTerminal, type Mount, type Task } from "../../../shared/cluster/objects.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
 import { stackOf } from "../../../shared/cluster/services/start-order.ts";
@@ -10,6 +10,7 @@ import {
   directoryNameOf,
   writtenVolumesOf,
 } from "../../../shared/cluster/volumes/local-volumes.ts";
+import { IMAGE_FILES_LABEL } from "../../../shared/cluster/volumes/project-mounts.ts";
 import { isSameProgram } from "../../../shared/cluster/volumes/twin-tasks.ts";
 import type { Engine } from "../../engine/engine.ts";
 import type { LocalTask } from "../facts.ts";
@@ -57,6 +58,19 @@ export function requireEndOfRestores(
       mounts.some((mount) => directoryNameOf(task, node(), mount) === each),
     );
     if (name !== undefined) throw new UnavailableError(`'weft run' is restoring ${nounOf(name)}`);
+  }
+}
+
+/** The Engine fills only a new volume from the image. A volume that has outlasted its stack may have another image's files. */
+export async function requireImagesFiles(engine: Volumes, mounts: readonly Mount[]): Promise<void> {
+  for (const { source = "", target, volumeOptions } of mounts) {
+    const wanted = volumeOptions?.labels?.[IMAGE_FILES_LABEL];
+    if (wanted === undefined) continue;
+    const found = (await engine.inspectVolume(source))?.labels[IMAGE_FILES_LABEL] ?? wanted;
+    if (found !== wanted)
+      throw new ConflictError(
+        `the volume ${source} has the files of an earlier image, and would hide this image's at ${target}. Remove that volume, or mount it by its name`,
+      );
   }
 }
 

@@ -153,7 +153,7 @@ export class DockerEngine implements Engine {
     this.#looks = new DirectoryLooks(clock);
     this.#client = new EngineClient(init);
     this.#networks = new PlaceholderNetworks(this.#client);
-    this.#projectMounts = new ProjectMounts(this.#client, () => this.containerRoot());
+    this.#projectMounts = new ProjectMounts(this.#client);
     this.#images = new ImagePulls(this.#client, clock);
     this.imageStore = new EngineImages(this.#client);
     this.#events = new ContainerEvents(this.#client, clock);
@@ -399,7 +399,6 @@ export class DockerEngine implements Engine {
     try {
       await this.#connect(containerID, config.networks?.slice(1) ?? []);
       await this.#writeHosts(containerID, config);
-      await this.#projectMounts.afterCreation(config);
     } catch (error) {
       // A task with a container counts as prepared, and an update would stop the serving task for it.
       await this.remove(containerID);

@@ -22,12 +22,12 @@ const LOOPBACK_IPV6 = [
 ];
 
 /**
- * Whether the Engine's file would be ambiguous. A file that the user mounts has priority. Only the Engine knows the
+ * Whether the Engine's file would be ambiguous, or lack a name. A file that the user mounts has priority. Only the Engine knows the
  * addresses in networks with local drivers.
  */
 export function needsHostsFile({ networks = [], mounts }: ContainerConfig): boolean {
   return (
-    networks.length > 1 &&
+    (networks.length > 1 || networks.some(({ ownNames }) => ownNames !== undefined)) &&
     networks.every(({ addresses }) => addresses.length > 0) &&
     !mounts.some(({ target }) => isHostsPath(target))
   );
@@ -62,6 +62,8 @@ export function hostsFile(config: ContainerConfig, init: HostsFileInit): string 
   const names = hostname.includes(".") ? `${hostname} ${hostname.split(".", 1)[0]}` : hostname;
   const own = networks
     .filter(({ isMesh }) => isMesh !== true)
-    .flatMap(({ addresses }) => addresses.map((address) => `${address}\t${names}`));
+    .flatMap(({ addresses, ownNames = [] }) =>
+      addresses.map((address) => `${address}\t${[names, ...ownNames].join(" ")}`),
+    );
   return [LOOPBACK, ...(hasIPv6 ? LOOPBACK_IPV6 : []), ...extra, ...own, ""].join("\n");
 }

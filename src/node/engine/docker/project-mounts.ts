@@ -1,12 +1,8 @@
-/** Does for a container's mounts what Compose and a project's directory would do, and the Engine does not. */
-import { mkdir, rename, stat } from "node:fs/promises";
+/** Does for a container's mounts what Compose would do, and the Engine does not. */
+import { mkdir, opendir, rename, stat } from "node:fs/promises";
 import { posix } from "node:path";
-import { Serial } from "../../../base/serial.ts";
 import { TASK_NAME_LABEL } from "../../../shared/cluster/engine-labels.ts";
-import {
-  replacesDirectory,
-  replacesUnnamed,
-} from "../../../shared/cluster/volumes/project-mounts.ts";
+import { replacesUnnamed } from "../../../shared/cluster/volumes/project-mounts.ts";
 import {
   decoder,
   labels,
@@ -15,17 +11,9 @@ import {
   optionalNumber,
   text,
 } from "../../../shared/docker/fields.ts";
-import type { ContainerConfig, ContainerMount, FileOwner } from "../engine.ts";
+import type { ContainerConfig, ContainerMount } from "../engine.ts";
 import type { EngineClient } from "./engine-client.ts";
-import { inspectVolume, isAnonymous } from "./engine-volumes.ts";
-import {
-  isEmpty,
-  makePoints,
-  mountsInside,
-  openNewVolume,
-  pointsOf,
-  removeEarlierPoints,
-} from "./mount-points.ts";
+import { isAnonymous } from "./engine-volumes.ts";
 
 const SERVICE_LABEL = "com.docker.swarm.service.id";
 
@@ -41,13 +29,9 @@ const decodeRows = decoder(
 
 export class ProjectMounts {
   readonly #client: EngineClient;
-  readonly #containerRoot: () => Promise<FileOwner>;
-  /** One container must not remove the mount points that another one has just made. */
-  readonly #volumes = new Serial();
 
-  constructor(client: EngineClient, containerRoot: () => Promise<FileOwner>) {
+  constructor(client: EngineClient) {
     this.#client = client;
-    this.#containerRoot = containerRoot;
   }
 
   async beforeCreation(config: ContainerConfig): Promise<void> {
@@ -55,39 +39,6 @@ export class ProjectMounts {
       if (replacesUnnamed(mount)) await this.#takeEarlierFiles(config, mount);
       if (mount.bindOptions?.createMountpoint === true) await createSource(mount);
     }
-  }
-
-  async afterCreation(config: ContainerConfig): Promise<void> {
-    for (const mount of config.mounts) {
-      if (replacesDirectory(mount)) await this.#volumes.run(() => this.#prepare(config, mount));
-      else if (mount.isOwnDirectory)
-        await makePoints(mount.source ?? "", await pointsOf(mount, config.mounts));
-    }
-  }
-
-  async #prepare({ mounts, user = "" }: ContainerConfig, mount: ContainerMount): Promise<void> {
-    const { source = "" } = mount;
-    const { files } = (await inspectVolume(this.#client, source)) ?? {};
-    if (files === undefined) return;
-    const root = await this.#containerRoot();
-    const [, uid = 0, gid = 0] = /^(\d+)(?::(\d+))?/.exec(user) ?? [];
-    const owner = { uid: root.uid + Number(uid), gid: root.gid + Number(gid) };
-    await openNewVolume(files.path, { owner, root });
-    const points = await pointsOf(mount, mounts);
-    const mounted = await this.#mountPointsIn(source);
-    await removeEarlierPoints(files.path, points, (path) => mounted.has(path));
-    await makePoints(files.path, points, owner);
-  }
-
-  /** The removal of a mount point would take the file from a running container. */
-  async #mountPointsIn(volume: string): Promise<ReadonlySet<string>> {
-    const rows = await this.#rows({ volume: [volume], status: ["created", "running", "paused"] });
-    const paths = rows.flatMap(({ Mounts }) => {
-      const mounts = Mounts.map(({ Name, Destination }) => ({ name: Name, target: Destination }));
-      const outers = mounts.filter(({ name }) => name === volume);
-      return outers.flatMap((outer) => [...mountsInside(outer, mounts).keys()]);
-    });
-    return new Set(paths);
   }
 
   /** Moves the files of the replica's last anonymous volume into the named one, while that is empty. */
@@ -130,6 +81,11 @@ export class ProjectMounts {
 }
 
 const decodePath = decoder(object({ Mountpoint: text }));
+
+async function isEmpty(path: string): Promise<boolean> {
+  await using directory = await opendir(path);
+  return (await directory.read()) === null;
+}
 
 /** Engines before 23 ignore `CreateMountpoint`. The Engine reports a path that cannot be made. */
 async function createSource({ source = "" }: ContainerMount): Promise<void> {

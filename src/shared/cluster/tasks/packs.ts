@@ -12,13 +12,22 @@ const PACKS = "/run/weft/packs";
 const SOURCE = /^\/run\/weft\/packs\/([^/]+)$/;
 const PART = /^\/run\/weft\/packs\/([^/]+)\/(\d+)$/;
 
-/** The suffix of a target whose files lie over the volume at the same path. Two mounts cannot have equal targets. */
-export const OVER_VOLUME = "/.";
+/** A project sends at most this much. Each task has its files in memory. */
+export const PACK_BYTES_MAX = 10 * 1024 * 1024;
+
+/** The suffix of a target whose files the node copies into the volume at the same path. Two mounts cannot have equal targets. */
+export const INTO_VOLUME = "/.";
 
 /** `path` is relative, and "." for the first entry. A directory precedes its content. */
 export type PackEntry = { readonly path: string } & (
   | { readonly kind: "directory"; readonly mode: number }
-  | { readonly kind: "file"; readonly mode: number; readonly data: Uint8Array }
+  | {
+      readonly kind: "file";
+      readonly mode: number;
+      readonly data: Uint8Array;
+      /** Git tracks the file, although it is private. A rollback returns it. */
+      readonly isTracked?: true;
+    }
   | { readonly kind: "link"; readonly target: string }
 );
 
@@ -31,7 +40,13 @@ const index = v.pipe(
   v.array(
     v.variant("kind", [
       v.object({ kind: v.literal("directory"), path, mode }),
-      v.object({ kind: v.literal("file"), path, mode, data: count }),
+      v.object({
+        kind: v.literal("file"),
+        path,
+        mode,
+        data: count,
+        isTracked: v.exactOptional(v.literal(true)),
+      }),
       v.object({ kind: v.literal("link"), path, target: path }),
     ]),
   ),
@@ -44,6 +59,11 @@ export function packSource(key: string): string {
 /** Undefined for other mounts. */
 export function packKeyOf({ type, source = "" }: Mount): string | undefined {
   return type === "bind" ? SOURCE.exec(source)?.[1] : undefined;
+}
+
+/** Whether the mount names a pack for a volume. The container does not get such a mount. */
+export function isCopied(mount: Mount): boolean {
+  return mount.target.endsWith(INTO_VOLUME) && packKeyOf(mount) !== undefined;
 }
 
 /** Undefined for the target of an ordinary config or secret. */

@@ -31,7 +31,7 @@ export function releaseAnswers(snapshot: Snapshot, stack: string): readonly Rele
     Number: release.number,
     CreatedAt: release.createdAt,
     User: release.user,
-    Files: release.files,
+    Files: [...release.files, ...(release.envFiles ?? [])],
     ...defined({ Commit: release.commit, Repeats: release.repeats }),
     Result: release.state.kind,
     ...endOf(release, releases),

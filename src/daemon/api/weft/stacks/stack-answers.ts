@@ -16,6 +16,10 @@ export interface PlanRequest {
   readonly Logins?: Readonly<Record<string, string>>;
   /** Their paths from the first file's directory. */
   readonly Files?: readonly string[];
+  /** The same for the files with variables, such as `.env`. */
+  readonly EnvFiles?: readonly string[];
+  /** The remotes of their Git repository, as "team/shop". */
+  readonly Remotes?: readonly string[];
   /** The user has named the stack, so it may have been deployed from other files. */
   readonly IsNamed?: boolean;
   readonly User?: string;

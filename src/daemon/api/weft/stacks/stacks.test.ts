@@ -241,10 +241,24 @@ it("other files than last time need the stack's name", async () => {
   assert.deepEqual(await plan({ ...apps, IsNamed: true }), ["shop_db remove", "shop_web create"]);
 });
 
-it("a job does not become a service, and the refusal names the CLI", async () => {
+it("so do another repository and a missing .env, but no further .env and no missing remote", async () => {
+  const bare = { Services: [service("web")], Files: ["compose.yaml"] };
+  await deploy(bare);
+  const whole = { ...bare, EnvFiles: [".env"], Remotes: ["ada/shop", "team/shop"] };
+  await deploy(whole);
+  assert.match((await plan({ ...whole, EnvFiles: [] })).join(), /last deployed with \.env,/);
+  await deploy({ ...whole, Remotes: [] });
+  assert.match(
+    (await plan({ ...whole, Remotes: ["team/blog"] })).join(),
+    /the repository ada\/shop or/,
+  );
+  assert.deepEqual(await plan({ ...whole, Remotes: ["team/shop"] }), ["shop_web keep"]);
+});
+
+it("a job does not become a service, and the refusal names the way out", async () => {
   await create(service("migrate", { Mode: { ReplicatedJob: {} } }));
   const refusals = await plan({ Services: [service("migrate")] });
-  assert.match(refusals.join(), /is a job, .*CLI 23 or later.*docker service rm shop_migrate/);
+  assert.match(refusals.join(), /is a job, .*docker service rm shop_migrate/);
 });
 
 it("--prune spares the services of inactive profiles", async () => {
@@ -280,6 +294,11 @@ it("services of one file share a mount, unless they are twins at their image's V
   assert.equal((await deploy({ Services: [writer("a"), writer("b")] })).Release, 1);
   const Services = [writer("a", "db:1"), writer("b", "db:1")];
   assert.match((await plan({ Services })).join(), /^service shop_b: .*same program as shop_a/);
+  const Labels = { ...service("b").Labels, "weft.volumes.shared": "true" };
+  const sharing = await plan({
+    Services: [writer("a", "db:1"), { ...writer("b", "db:1"), Labels }],
+  });
+  assert.deepEqual(sharing, ["shop_a change image", "shop_b change image labels"]);
   const body = JSON.stringify({ Services });
   assert.equal((await api.refusal("/weft/stacks/shop/releases", { method: "POST", body }))[0], 400);
 });

@@ -1,0 +1,39 @@
+import assert from "node:assert/strict";
+import { it } from "node:test";
+import type { Json } from "../../base/data/decode.ts";
+import { refuseEmptiedValues } from "./emptied-values.ts";
+
+const WARNING = String.raw`level=warning msg="The \"PW\" variable is not set. Defaulting to a blank string."`;
+
+function check(serviceWith: (value: string) => Json, ContainerSpec: Json | undefined) {
+  const projectWith = (value = "") => ({ services: { app: serviceWith(value) } });
+  return refuseEmptiedValues({
+    project: projectWith(),
+    warnings: WARNING,
+    readWith: async ({ PW }) => projectWith(PW),
+    storedOf: () => ContainerSpec && { Name: "shop_app", TaskTemplate: { ContainerSpec } },
+  });
+}
+
+const whole = (value: string) => ({ environment: { A: value, B: "new" } });
+const inURL = (value: string) => ({ environment: { A: `db://user:${value}@db` } });
+const inCommand = (value: string) => ({ command: ["redis", "--requirepass", value] });
+
+it("an unset variable empties no value of a running service", async () => {
+  for (const [service, stored] of [
+    [whole, { Env: ["A=hush"] }],
+    [inURL, { Env: ["A=db://user:hush@other"] }],
+    [inCommand, { Args: ["redis", "--requirepass", "hush"] }],
+    [() => ({ environment: { PW: null } }), { Env: ["PW=hush"] }],
+  ] as const) {
+    await assert.rejects(check(service, stored), /^[^]*PW is not set(?![^]*hush).* shop_app/);
+  }
+});
+
+it("an unset variable may stay empty, also in a new service or a new value", async () => {
+  await check(whole, undefined);
+  await check(whole, { Env: ['A={{""}}', "B=old"] });
+  await check(whole, { Env: ["B=old"] });
+  await check(inURL, { Env: ["A=db://user:@db"] });
+  await check(inCommand, { Args: ["redis", "--requirepass", ""] });
+});

@@ -1,0 +1,151 @@
+/** The volume that replaces a writable directory of a project. It gets the files of each release. */
+import { hash } from "node:crypto";
+import { stat } from "node:fs/promises";
+import { posix } from "node:path";
+import { type PackEntry, privateEntriesOf } from "../../../shared/cluster/tasks/packs.ts";
+import type { Layout } from "../../../shared/cluster/volumes/project-mounts.ts";
+import type { FileOwner } from "../../engine/engine.ts";
+import { type Content, type Copied, type CopyPlan, copiedOf, planCopy } from "./copy-plan.ts";
+import { type CopyRecord, readRecord, writeRecord } from "./copy-record.ts";
+import { OpenTree } from "./open-tree.ts";
+
+/** The mode of a volume that the Engine has just made. */
+const ENGINES_MODE = 0o755;
+/** A search ends after this many names. The directory then counts as having files of the program. */
+const SEARCHED_MAX = 5_000;
+
+/** Files of a project. `owner` gets those that other users cannot read. */
+export interface Pack {
+  readonly entries: readonly PackEntry[];
+  readonly owner?: FileOwner;
+}
+
+/** The files that one service's task brings. All owners are the host's. */
+export interface Delivery {
+  readonly service: string;
+  readonly tracked: Pack;
+  /** Only a new volume gets these files and directories. */
+  readonly untracked: Pack;
+  readonly layout: Layout;
+  /** The owner of a volume that the Engine has just made. */
+  readonly root: FileOwner;
+}
+
+export class DirectoryVolume {
+  readonly #path: string;
+  readonly #tree: OpenTree;
+
+  constructor(path: string) {
+    this.#path = path;
+    this.#tree = new OpenTree(path);
+  }
+
+  get hasRecord(): boolean {
+    return readRecord(this.#path) !== undefined;
+  }
+
+  /** Makes the record of a volume whose running task has these files mounted over it, as 0.9.0 does. Each has left an empty file. */
+  async migrate(mounted: readonly PackEntry[]): Promise<void> {
+    const left = mounted.map((it) => (it.kind === "file" ? { ...it, data: Buffer.of() } : it));
+    await writeRecord(this.#path, { files: copiedOf(left), services: {}, isNew: false });
+  }
+
+  /** Resolves with the paths at which `copy` would lose the program's files. It changes no file of the volume. */
+  async prepare(delivery: Delivery): Promise<readonly string[]> {
+    const record = readRecord(this.#path);
+    if (record === undefined || hasStartedWith(record, delivery)) return [];
+    const { conflicts } = await this.#plan(record.files, delivery.tracked);
+    // Another service may copy this release, which may then be undone before this task starts.
+    const { [delivery.service]: _, ...services } = record.services;
+    if (conflicts.length === 0) await writeRecord(this.#path, { ...record, services });
+    return conflicts;
+  }
+
+  /**
+   * Copies nothing if it resolves with conflicts. A volume that has files and no record has moved here, or was restored.
+   * It keeps them all, and gets the missing ones.
+   */
+  async copy(delivery: Delivery): Promise<readonly string[]> {
+    const { service, tracked, untracked } = delivery;
+    const known = readRecord(this.#path);
+    if (known !== undefined && hasStartedWith(known, delivery)) return [];
+    const mayBeNew = known === undefined || untracked.entries.length > 0;
+    const record = mayBeNew && (await this.#hasNoFiles()) ? await this.#firstRecord() : known;
+    if (record?.isNew) {
+      await this.#lay(delivery);
+      await this.#apply(await this.#plan(new Map(), untracked), untracked);
+    }
+    const plan = await this.#plan(record?.files ?? new Map(), tracked);
+    if (record?.isNew === false && plan.conflicts.length > 0) return plan.conflicts;
+    await this.#apply(plan, tracked);
+    const services = { ...record?.services, [service]: digestOf(delivery) };
+    await writeRecord(this.#path, { files: copiedOf(tracked.entries), services, isNew: false });
+    return [];
+  }
+
+  /** Empty directories are no files. */
+  async #hasNoFiles(): Promise<boolean> {
+    const paths = ["."];
+    for (const path of paths) {
+      if (paths.length > SEARCHED_MAX || (await this.#tree.contentAt(path)) !== "directory")
+        return false;
+      for (const name of await this.#tree.namesIn(path)) paths.push(posix.join(path, name));
+    }
+    return true;
+  }
+
+  /** It is written first, so that an interrupted copy continues. */
+  async #firstRecord(): Promise<CopyRecord> {
+    const record = { files: new Map(), services: {}, isNew: true };
+    await writeRecord(this.#path, record);
+    return record;
+  }
+
+  /** A user may have prepared the empty volume with an owner or a mode. */
+  async #lay({ layout, root }: Delivery): Promise<void> {
+    const { uid, mode: present } = await stat(this.#path);
+    const isPrepared = uid !== root.uid || (present & 0o777) !== ENGINES_MODE;
+    for (const { path, mode, ...owner } of layout) {
+      if ((await this.#tree.contentAt(path)) === undefined)
+        await this.#tree.write({ kind: "directory", path, mode }, owner);
+      else if (path === "." && !isPrepared) await this.#tree.setAccess(path, mode, owner);
+    }
+  }
+
+  async #plan(last: Copied, { entries }: Pack): Promise<CopyPlan> {
+    const next = copiedOf(entries);
+    const found = new Map<string, Content>();
+    const paths = new Set([...last.keys(), ...next.keys()]);
+    const displaced = new Set<string>();
+    for (const path of paths) {
+      const content = await this.#tree.contentAt(path);
+      if (content !== undefined) found.set(path, content);
+      const isInTheWay = next.has(path) && next.get(path)?.content !== "directory";
+      if (content !== "directory" || !(isInTheWay || displaced.has(posix.dirname(path)))) continue;
+      displaced.add(path);
+      for (const name of await this.#tree.namesIn(path)) {
+        if (paths.size < SEARCHED_MAX) paths.add(`${path}/${name}`);
+        else found.set(`${path}/${name}`, "other");
+      }
+    }
+    return planCopy(last, entries, found);
+  }
+
+  async #apply({ removals, writes, modes }: CopyPlan, { entries, owner }: Pack): Promise<void> {
+    const privates = new Set(privateEntriesOf(entries));
+    for (const path of removals) await this.#tree.remove(path);
+    for (const entry of writes)
+      await this.#tree.write(entry, privates.has(entry) ? owner : undefined);
+    for (const { path, mode } of modes) await this.#tree.setAccess(path, mode);
+  }
+}
+
+/** A restart changes no file. So a service of an earlier release, as in an inactive profile, does not bring its old files back. */
+function hasStartedWith({ services }: CopyRecord, delivery: Delivery): boolean {
+  return services[delivery.service] === digestOf(delivery);
+}
+
+function digestOf({ tracked, untracked }: Delivery): string {
+  const files = [tracked, untracked].map(({ entries }) => [...copiedOf(entries)]);
+  return hash("sha256", JSON.stringify(files), "base64url");
+}
