@@ -5,7 +5,11 @@ import { readStandardInput } from "../../base/disk/user-files.ts";
 import { InvalidParameterError, SystemError } from "../../base/errors.ts";
 import { CannotRunError, runProgram } from "../../base/process/program.ts";
 import { plainText } from "../../base/text/plain-text.ts";
-import type { PlanRequest, ReleaseAnswer } from "../../daemon/api/weft/stacks/stack-answers.ts";
+import type {
+  KeptImageAnswer,
+  PlanRequest,
+  ReleaseAnswer,
+} from "../../daemon/api/weft/stacks/stack-answers.ts";
 import { someOf } from "../../manager/causes/words.ts";
 import type { PlanAnswer } from "../../manager/releases/plan-answer.ts";
 import { remotesOf } from "../compose/git-files.ts";
@@ -14,6 +18,7 @@ import { type PlannedSource, withPlannedData } from "../deploy/cluster-data.ts";
 import { conversionWarning, planLines, releaseLine } from "../deploy/deploy-text.ts";
 import { imageFilesAt } from "../deploy/image-files.ts";
 import { untag } from "../deploy/image-tags.ts";
+import { withKeptDigests } from "../deploy/kept-digests.ts";
 import { releaseFilesOf } from "../deploy/release-origin.ts";
 import { daemonSocketOf } from "../deploy/stack-deploy.ts";
 import { readSource, type Source } from "../deploy/stack-source.ts";
@@ -56,7 +61,10 @@ const OPTIONS = {
     kind: "boolean",
     help: "give the new volume of a writable directory the files that Git does not track, once",
   },
-  pull: { kind: "boolean", help: "build on the registry's present base images" },
+  pull: {
+    kind: "boolean",
+    help: "build on the registry's present base images, and give services with stored files their tags' present images",
+  },
   "no-cache": { kind: "boolean", help: "build without the cache" },
   "dry-run": {
     kind: "boolean",
@@ -105,7 +113,8 @@ export const deployCommand: Command = {
     const workplace = { environment, directory: privateDirectory(), signal: ending.signal };
     return await ending.guard(async () => {
       const get = (path: string) => askDaemon(options.host, path);
-      const source = await readSource({ options, input, workplace, ask: get, warn, print });
+      const read = await readSource({ options, input, workplace, ask: get, warn, print });
+      const source = options.pull ? read : await withKeptImages(read, get);
       const { name: stack, built } = source.stack;
       const remotes = await remotesOf(releaseFilesOf(source.files).directory);
       const checking = await withPlannedData(source, { ask: get });
@@ -157,6 +166,17 @@ async function clusterName(host: string | undefined): Promise<string> {
   }[];
   const names = nodes.flatMap(({ Description }) => Description?.Hostname ?? []);
   return plainText(`${someOf(names.toSorted())}, through ${await daemonName(host)}`);
+}
+
+async function withKeptImages(
+  source: Source,
+  get: (path: string) => Promise<unknown>,
+): Promise<Source> {
+  const { stack, writes, pulled = [] } = source;
+  const images = (await get(`${pathOf(stack.name)}/images`)) as readonly KeptImageAnswer[];
+  const { services, lines } = withKeptDigests(writes.services, images, pulled);
+  if (lines.length > 0) print(lines);
+  return { ...source, writes: { ...writes, services: [...services] } };
 }
 
 function requestOf(options: Options, source: Source): PlanRequest {

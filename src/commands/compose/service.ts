@@ -118,17 +118,17 @@ function imageOf(project: Project, key: string, service: Section): string {
       "cli note",
     );
   }
-  const policy = service.text("pull_policy") ?? "always";
+  const policy = service.text("pull_policy");
   // No node pulls a built image.
   if (policy === "never" && !service.has("build")) {
     service.lose(
       "pull_policy",
       "Nodes pull the image if a registry has that name. Give it a name that none has, or add build",
     );
-  } else if (policy !== "always" && !service.has("build")) {
+  } else if (policy !== undefined && policy !== "always" && !service.has("build")) {
     service.note(
       "pull_policy",
-      "Nodes try to pull the image for each task. A digest fixes its version",
+      "Each deploy takes the tag's present image, unless the service has stored files",
     );
   }
   return service.text("image") ?? `${project.name}-${key}`;

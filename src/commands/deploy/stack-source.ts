@@ -45,6 +45,8 @@ export interface Source {
   readonly build?: Build;
   /** The services of all profiles, the inactive ones included, by their names in the cluster. */
   readonly ofProfiles?: readonly string[];
+  /** The services with `pull_policy: always`, by their names in the cluster. */
+  readonly pulled?: readonly string[];
 }
 
 export async function readSource(init: SourceInit): Promise<Source> {
@@ -124,6 +126,7 @@ async function readComposeProject(init: SourceInit & Pick<FilesInit, "compose">)
     writes,
     isConverted: true,
     ofProfiles: ofProfiles.map(nameOf),
+    pulled: pulledIn(converted.project).map(nameOf),
     files: read.files,
     envFiles: read.envFiles,
     paths: { own: converted.paths, created: converted.createdPaths },
@@ -135,4 +138,10 @@ async function readComposeProject(init: SourceInit & Pick<FilesInit, "compose">)
 
 function imagesIn({ services }: Json): readonly string[] {
   return Object.values(recordOf(services)).flatMap((it) => stringOf(recordOf(it)["image"]) ?? []);
+}
+
+function pulledIn({ services }: Json): readonly string[] {
+  return Object.entries(recordOf(services)).flatMap(([key, it]) =>
+    recordOf(it)["pull_policy"] === "always" ? key : [],
+  );
 }

@@ -83,6 +83,7 @@ import { getSnapshotStatus, listSnapshots, postSnapshot } from "./weft/snapshots
 import { listReleases } from "./weft/stacks/release-list.ts";
 import { getStackAddresses } from "./weft/stacks/stack-addresses.ts";
 import { attachImages, postRelease, postStackPlan } from "./weft/stacks/stack-deploys.ts";
+import { listKeptImages } from "./weft/stacks/stack-images.ts";
 import { postImagePull } from "./weft/stacks/stack-pulls.ts";
 import { postRollback, postRollbackPlan } from "./weft/stacks/stack-rollbacks.ts";
 import { tracePacket } from "./weft/trace/trace.ts";
@@ -274,6 +275,12 @@ export const API_ROUTES: readonly ApiRoute[] = [
     "commits an earlier good release of a stack again, as a new one",
   ),
   weft("POST", "/weft/images/pull", postImagePull, "pulls an image to this manager, for a deploy"),
+  weft(
+    "GET",
+    "/weft/stacks/:name/images",
+    listKeptImages,
+    "lists the images of a stack's services with stored files, which a deploy keeps",
+  ),
   weft("GET", "/weft/stacks/:name/releases", listReleases, "lists the kept releases of a stack"),
   weft(
     "GET",

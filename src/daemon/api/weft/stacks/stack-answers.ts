@@ -34,6 +34,14 @@ export interface RollbackRequest {
   readonly User?: string;
 }
 
+/** An item of `/weft/stacks/NAME/images`: the image of a service with stored files. */
+export interface KeptImageAnswer {
+  readonly Service: string;
+  readonly Image: string;
+  /** As in the service's placement. */
+  readonly Platforms?: readonly object[];
+}
+
 export interface StackAddress {
   readonly Service: string;
   /** As "https://shop.example.com/", "192.0.2.1:8080/tcp", or "192.0.2.1:10000-12000/udp". */
