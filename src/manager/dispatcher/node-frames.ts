@@ -363,6 +363,7 @@ export class NodeFrames {
     liveness.forget(nodeID);
     // Comes first, so that a late heartbeat does not revive the node.
     this.#forget(session);
+    this.#components.relays.nodeGone(nodeID);
     log.info("node leaves", { nodeID });
     stateWriter.set(nodeID, { kind: "down", message: STATUS_MESSAGES.left });
     this.#releaseAttachments(nodeID);
@@ -382,6 +383,7 @@ export class NodeFrames {
       session.remove(`node ${nodeID} was removed from the cluster`);
       this.#forget(session);
     }
+    this.#components.relays.nodeGone(nodeID);
     // For a node that left, this happened when it left.
     if (nodeStateOf(node).kind !== "left") onGone();
   }

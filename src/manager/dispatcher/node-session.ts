@@ -218,8 +218,8 @@ export class NodeSession {
     this.#send({ case: "askTrace", value });
   }
 
-  askRelay(relayId: string, taskId: string): void {
-    this.#send({ case: "askRelay", value: { relayId, taskId } });
+  askRelay(relayId: string, taskId: string, outlastsSession: boolean): void {
+    this.#send({ case: "askRelay", value: { relayId, taskId, outlastsSession } });
   }
 
   endRelay(relayId: string): void {

@@ -116,6 +116,26 @@ export function runCases(cluster: () => Swarm): void {
     assert.match(client.output(), /got INT/);
   });
 
+  it("outlasts a cut of its node that ends the node's session", async () => {
+    const home = cluster().host(3);
+    const losses = () => home.daemonLog().split("session lost").length;
+    const client = await started(
+      "app",
+      "echo up; until [ -e /go ]; do sleep 0.1; done; echo done; exit 4",
+    );
+    const before = losses();
+    await home.cut();
+    try {
+      await until(() => losses() > before, { what: "the session's end", ...WAIT });
+      await home.engineOk(["exec", await containers(), "touch", "/go"]);
+    } finally {
+      await home.reconnect();
+    }
+    assert.deepEqual([await client.exited, client.output()], [4, "up\ndone\n"]);
+    await cluster().allReady();
+    await nothingLeft();
+  });
+
   it("leaves nothing after a killed client, and after a restart of the leader", async () => {
     await (await started("app", TRAPS)).end("SIGKILL");
     await nothingLeft();

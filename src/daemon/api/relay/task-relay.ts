@@ -105,7 +105,9 @@ export class TaskRelay {
     if (broken !== undefined) throw new UnavailableError(broken.message);
     const target = oneOffIn(snapshot, operation);
     if (target === undefined) return false;
-    await forwardOver(this.#reach(operation, target.taskID), request, response, target.url);
+    // The client only asks whether its stream was complete. The node may still lack a session after a short cut.
+    if (operation.path === "/containers/:id/wait") sendJson(response, 200, {});
+    else await forwardOver(this.#reach(operation, target.taskID), request, response, target.url);
     return true;
   }
 

@@ -1,4 +1,5 @@
 /** One attempt at a session with a manager, from connecting to its end. */
+
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import type { ClientDuplexStream } from "@grpc/grpc-js";
 import type { Clock, Timer } from "../../../base/clock.ts";
@@ -16,6 +17,7 @@ import {
   type HelloSchema,
   type ManagerFrame,
 } from "../../../shared/protocol/gen/weft_pb.ts";
+import { RelayStream } from "../../../shared/protocol/relay-stream.ts";
 import { RpcClient } from "../../../shared/protocol/rpc.ts";
 import { LogPublisher } from "./log-publisher.ts";
 import { SessionPulse } from "./pulse.ts";
@@ -38,6 +40,8 @@ export interface ManagerConnectionInit {
   readonly hello: MessageInitShape<typeof HelloSchema>;
   /** Earlier failed attempts, if there are other managers to try. */
   readonly failures: number | undefined;
+  /** See `TaskRelaysInit`. */
+  readonly lastingRelays: Set<RelayStream>;
   readonly onFrame: (frame: ManagerFrame) => void;
   readonly onError: (error: WeftError) => void;
   /** The manager has ended the session, or does not answer. */
@@ -78,7 +82,7 @@ export class ManagerConnection {
     this.#client = client;
     this.#stream = client.duplex(Dispatcher.method.session);
     this.logs = new LogPublisher({ client, handler, log });
-    this.relays = new TaskRelays({ addr, client, access, log });
+    this.relays = new TaskRelays({ addr, client, access, lasting: init.lastingRelays, log });
     this.pulse = new SessionPulse({
       clock,
       meters,
