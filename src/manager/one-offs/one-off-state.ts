@@ -1,10 +1,12 @@
 /** What the client of `weft run` has to know about its task. Pure. */
+
 import { defined } from "../../base/data/defined.ts";
-import { presenceOf } from "../../shared/cluster/nodes/node-state.ts";
+import { shownPresenceOf } from "../../shared/cluster/nodes/node-state.ts";
 import { isTerminal, type Task } from "../../shared/cluster/objects.ts";
 import { isPlainExit } from "../../shared/cluster/stored-texts.ts";
 import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { waitOf } from "../causes/tasks/task-waits.ts";
+import { writersBeside } from "../orchestrator/placement/one-off-writers.ts";
 import type { Snapshot } from "../store/store.ts";
 
 export type OneOffState =
@@ -29,11 +31,25 @@ export function oneOffStateOf(snapshot: Snapshot, task: Task, nowMs: number): On
       ...defined({ exitCode: exitCode || undefined }),
     };
   if (!isWanted(task)) return { kind: "failed", error: "the task was stopped" };
-  if (presenceOf(task, snapshot.get("node", task.nodeID ?? "")) !== "present")
+  if (shownPresenceOf(task, snapshot.get("node", task.nodeID ?? "")) !== "present")
     return { kind: "failed", error: "the task's node has failed" };
   if ((state === "new" || state === "pending") && err !== undefined)
     return { kind: "failed", error: err };
-  if (state === "ready" && task.desiredState === "ready") return { kind: "prepared" };
+  if (state === "ready" && task.desiredState === "ready") return preparedState(snapshot, task);
   if (state === "running") return { kind: "started" };
   return { kind: "preparing", ...defined({ wait: waitOf(task, nowMs) }) };
+}
+
+/** The node has reported the image's `VOLUME`s by now, which the plan may have lacked. */
+function preparedState(snapshot: Snapshot, task: Task): OneOffState {
+  const writers = writersBeside(snapshot, task);
+  const running = writers.find((writer) => isWanted(writer.task));
+  if (running !== undefined)
+    return {
+      kind: "failed",
+      error: `another task has begun to write ${running.mount.target}. Try again`,
+    };
+  return writers.length === 0
+    ? { kind: "prepared" }
+    : { kind: "preparing", wait: "waits for an earlier task to stop" };
 }

@@ -57,10 +57,12 @@ function specOf({ spec }: Service, request: OneOffRequest): TaskSpec {
   // The replicas may have reserved most of the node with their data. A device is still reserved, because it is assigned so.
   const reservations = defined({ genericResources: resources.reservations?.genericResources });
   const { maxReplicas: _, ...places } = placement;
+  // With the service's host name, that name would lead the command to its own task.
+  const { hostname: _hostname, ...container } = containerSpec;
   return {
     ...template,
     containerSpec: {
-      ...containerSpec,
+      ...container,
       args: command,
       // A proxy such as Traefik finds its servers by the labels of containers.
       labels: labelsWith(containerSpec.labels ?? {}, CONTAINER_PREFIX),

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { silentLogger } from "../../base/logger.ts";
-import type { ServiceSpec } from "../../shared/cluster/objects.ts";
+import type { ServiceSpec, Task } from "../../shared/cluster/objects.ts";
 import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { diagnoser } from "../causes/diagnosis.ts";
 import { forgetCopies } from "../local-volumes/volume-choices.ts";
@@ -64,6 +64,60 @@ test("a one-off runs with the data, without ports, and changes nothing for its s
     diagnoser(snapshot, 0)(snapshot.get("service", "db") ?? assert.fail()).causes,
     [],
   );
+});
+
+/** The image of `db` declares its mount, which its next task reports. */
+async function withStoredFiles() {
+  const world = await setUp();
+  const { cluster } = world;
+  const { image, mounts = [] } = cluster.running("db")[0]?.spec.containerSpec ?? assert.fail();
+  cluster.declaredMounts.set(
+    image,
+    mounts.map(({ target }) => target),
+  );
+  for (const replicas of [0, 1]) await scale(cluster, "db", replicas);
+  return world;
+}
+const writes = ({ spec }: Task) => spec.containerSpec.mounts?.[0]?.readOnly !== true;
+
+test("stored files are read-only beside a replica, and beside another one-off", async () => {
+  await using world = await withStoredFiles();
+  const reader = await world.started();
+  await scale(world.cluster, "db", 0);
+  const [first, second] = [await world.started(), await world.started()];
+  assert.deepEqual([reader, first, second].map(writes), [false, true, false]);
+  assert.deepEqual([reader.nodeID, second.nodeID], ["n1", "n1"]);
+});
+
+test("no replica starts while a one-off writes its stored files", async () => {
+  await using world = await withStoredFiles();
+  const { cluster } = world;
+  await scale(cluster, "db", 0);
+  const { id } = await world.started();
+  await scale(cluster, "db", 1);
+  const snapshot = await cluster.advance(30_000);
+  assert.equal(cluster.spread("db"), "");
+  const { causes } = diagnoser(snapshot, 0)(snapshot.get("service", "db") ?? assert.fail());
+  assert.match(causes[0]?.problem ?? "", /a command of 'weft run' writes its files/);
+  await cluster.endTask(id, "complete");
+  assert.equal(cluster.spread("db"), "n1:1");
+});
+
+test("a one-off waits for a replica that is stopping, and then writes", async () => {
+  await using world = await withStoredFiles();
+  const { cluster, oneOffs } = world;
+  const { requested } = cluster;
+  cluster.requested = (task) => (task.oneOff ? requested(task) : undefined);
+  await scale(cluster, "db", 0);
+  const task = await oneOffs.create(REQUEST);
+  await cluster.settle();
+  assert.deepEqual(
+    [writes(task), (await oneOffs.stateOf(task.id, "", NEVER)).kind],
+    [true, "preparing"],
+  );
+  cluster.requested = requested;
+  await cluster.settle();
+  assert.equal((await oneOffs.stateOf(task.id, "", NEVER)).kind, "prepared");
 });
 
 test("a service without replicas has its one-off with its data, and grows beside it", async () => {

@@ -18,6 +18,7 @@ import { withRequiredVolumes } from "../local-volumes/closed-copies.ts";
 import { mountsAny, volumeMoves } from "../local-volumes/move-marks.ts";
 import { placeOf } from "../local-volumes/task-place.ts";
 import { spareStateOf } from "../local-volumes/volume-claims.ts";
+import { writersBeside } from "../orchestrator/placement/one-off-writers.ts";
 import { unavailability } from "../scheduler/filters.ts";
 import { NodeInfo, usageOf } from "../scheduler/node-info.ts";
 import { Pipeline } from "../scheduler/pipeline.ts";
@@ -42,7 +43,7 @@ export function planOneOff(
   for (const node of homes ?? inOrderOfUse(snapshot, tasks)) {
     const placed = placedOn(snapshot, task, node);
     const refusal = refusalOf(snapshot, placed, node);
-    if (refusal === undefined) return placed;
+    if (refusal === undefined) return withoutSecondWriter(snapshot, placed);
     refusals.set(node, refusal);
   }
   const where = homes === undefined ? "no node can" : "the node with its data cannot";
@@ -126,6 +127,24 @@ function placedOn(snapshot: Snapshot, task: Task, node: Node): Task {
   );
   const oneOff = task.oneOff && { ...task.oneOff, ...present({ restores }) };
   return { ...task, nodeID: node.id, ...defined({ oneOff }) };
+}
+
+/** Stored files are read-only while another task should run on them. The task waits for a writer that is stopping. */
+function withoutSecondWriter(snapshot: Snapshot, task: Task): Task {
+  const taken = writersBeside(snapshot, task)
+    .filter((writer) => isWanted(writer.task))
+    .map(({ mount }) => mount);
+  if (taken.length === 0) return task;
+  const { containerSpec } = task.spec;
+  const mounts = (containerSpec.mounts ?? []).map((mount) =>
+    taken.includes(mount) ? { ...mount, readOnly: true } : mount,
+  );
+  const readOnly = [...new Set(taken.map(({ target }) => target))];
+  return {
+    ...task,
+    ...defined({ oneOff: task.oneOff && { ...task.oneOff, readOnly } }),
+    spec: { ...task.spec, containerSpec: { ...containerSpec, mounts } },
+  };
 }
 
 function refusalOf(snapshot: Snapshot, task: Task, node: Node): string | undefined {

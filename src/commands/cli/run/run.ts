@@ -33,6 +33,7 @@ export const runCommand: Command = {
   passesOnWords: true,
   description: [
     "The task has the service's image, variables, secrets, networks and mounts, and runs on the node with its data. It has no ports, health check or restart, and gets no clients. COMMAND replaces the service's command, and the entrypoint stays. Options come before SERVICE.",
+    "Stored files are read-only while a replica runs on them. While the task writes them, no replica starts.",
     "The task is stopped and removed when this command ends or loses its connection, and when the leader changes. Ctrl-C goes to COMMAND. Without a terminal, a second Ctrl-C stops the task.",
   ],
   options: OPTIONS,

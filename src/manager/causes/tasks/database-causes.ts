@@ -1,10 +1,12 @@
-/** The wait of a database on shared storage for the end of its old task. */
+/** The waits of a task for another writer of its stored files: its old task on shared storage, or a task of `weft run`. */
+
 import { command } from "../../../base/text/shell-command.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import { isSuspected, nodeStateOf, presenceOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
 import { holdsSharedFiles } from "../../../shared/cluster/tasks/failover.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { oneOffWritersBefore } from "../../orchestrator/placement/one-off-writers.ts";
 import { sharedDatabasesBefore } from "../../orchestrator/placement/volume-guard.ts";
 import type { Cause } from "../cause.ts";
 import { advice, update } from "../commands.ts";
@@ -20,8 +22,20 @@ export function databaseCauses(subject: Subject): readonly Cause[] {
   return merged(wanted, (task) => {
     const [other] = task.desiredState === "ready" ? sharedDatabasesBefore(snapshot, task) : [];
     const old = holders.find(({ slot }) => slot === task.slot) ?? other?.task;
-    return old && waitFor(subject, old);
+    return old ? waitFor(subject, old) : waitForOneOff(subject, task);
   });
+}
+
+function waitForOneOff({ snapshot }: Subject, task: Task): TaskCause | undefined {
+  const [writer] = task.desiredState === "ready" ? oneOffWritersBefore(snapshot, task) : [];
+  return (
+    writer && {
+      kind: "volume",
+      severity: "warning",
+      problem: `the task waits, because a command of 'weft run' writes its files in ${writer.mount.target}`,
+      fix: "The task starts when that command has ended.",
+    }
+  );
 }
 
 /** Whether the task may write, and neither serves nor can be stopped. */

@@ -29,6 +29,7 @@ import type { Snapshot } from "../../store/store.ts";
 import type { ServiceContext } from "../service-context.ts";
 import { hasWaitedForStop } from "../slots/starts.ts";
 import { isOnSharedStorage, nameOf } from "./databases.ts";
+import { oneOffWritersBefore } from "./one-off-writers.ts";
 import { awaitsTwin } from "./twins.ts";
 
 /** A mount's data, and the node to which it belongs. */
@@ -63,7 +64,8 @@ export function guardStep(
       sharedDatabasesBefore(snapshot, task).length > 0 ||
       mayMeetOriginal(context, snapshot, task) ||
       awaitsImage(context, task) ||
-      awaitsTwin(snapshot, task);
+      awaitsTwin(snapshot, task) ||
+      oneOffWritersBefore(snapshot, task).length > 0;
     return mustWait ? { ...task, desiredState: "ready" } : task;
   });
 }

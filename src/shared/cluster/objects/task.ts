@@ -153,6 +153,8 @@ export interface AwaitedPorts {
 export interface OneOff extends Pick<Task, "serviceID" | "serviceAnnotations" | "slot"> {
   /** The volumes and bound paths that have lost their files on its node. Their other tasks wait until this one ends. */
   readonly restores?: readonly string[];
+  /** The paths with stored files that the task gets read-only, because another task writes them. */
+  readonly readOnly?: readonly string[];
   readonly terminal?: { readonly rows: number; readonly columns: number };
 }
 

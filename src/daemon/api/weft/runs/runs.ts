@@ -1,7 +1,9 @@
 /** `/weft/runs`: the tasks of `weft run`. Their input and output take the relay, as those of `docker exec` do. */
+
 import * as v from "valibot";
 import { defined } from "../../../../base/data/defined.ts";
 import { InvalidParameterError } from "../../../../base/errors.ts";
+import { command } from "../../../../base/text/shell-command.ts";
 import { nodeName } from "../../../../manager/causes/words.ts";
 import type { OneOffState } from "../../../../manager/one-offs/one-off-state.ts";
 import { checkTemplates } from "../../../../shared/cluster/tasks/template.ts";
@@ -43,10 +45,17 @@ export async function postRun(call: ApiCall): Promise<Answer> {
   const node = home && nodeName(home);
   const program = programName(Entrypoint || Command[0]);
   call.context.log.info("run in a new task", { service: spec.name, task: task.id, node, program });
-  const Warnings = (task.oneOff?.restores ?? []).map(
-    (name) =>
-      `${nounOf(name)} has lost its files on ${node}. If this command puts any there, ${spec.name} continues with those`,
-  );
+  const { restores = [], readOnly = [] } = task.oneOff ?? {};
+  const Warnings = [
+    ...restores.map(
+      (name) =>
+        `${nounOf(name)} has lost its files on ${node}. If this command puts any there, ${spec.name} continues with those`,
+    ),
+    ...readOnly.map(
+      (path) =>
+        `${path} is read-only, because another task runs on its stored files. To write there, use 'docker exec', or first stop that task, as with ${command("docker", "service", "scale", `${spec.name}=0`)}`,
+    ),
+  ];
   return { status: 200, body: { ID: task.id, Warnings } satisfies RunAnswer };
 }
 
