@@ -19,6 +19,7 @@ import { readSysctl, writeSysctl } from "../kernel/system/sysctl.ts";
 import { hostProbes } from "../node/agent/host/host-probes.ts";
 import { hostKeeper, KeeperWatchdog } from "../node/agent/keeper-watchdog.ts";
 import type { ZoneInit } from "../node/agent/mesh/answered-names.ts";
+import { DirectoryVolume } from "../node/agent/project-files/directory-volume.ts";
 import { taskProbes } from "../node/agent/tasks/findings/task-probes.ts";
 import { openDatapath, SYSCTL_IP_FORWARD } from "../node/datapath/index.ts";
 import { DockerEngine } from "../node/engine/docker/docker-engine.ts";
@@ -150,7 +151,13 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
       forbidsContainerOptions: options.forbidsContainerOptions,
     },
   );
-  const files = new FilesServer({ engine: engineClient, socketPath, dataDir, clock: systemClock });
+  const files = new FilesServer({
+    engine: engineClient,
+    socketPath,
+    dataDir,
+    clock: systemClock,
+    onRestored: (path) => new DirectoryVolume(path).noteRestore(),
+  });
   const node = new WeftNode(
     {
       engine,

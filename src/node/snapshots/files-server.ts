@@ -1,8 +1,10 @@
 /** The node's end of the leader's requests for the files of volumes. */
+
 import type { Duplex } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { NotFoundError } from "../../base/errors.ts";
 import { Serial } from "../../base/serial.ts";
+import { DIRECTORY_LABEL } from "../../shared/cluster/volumes/project-mounts.ts";
 import {
   type FilesRequest,
   filesRequest,
@@ -14,12 +16,17 @@ import { endReplacement, replaceFiles } from "./replace-files.ts";
 import { archiveToStream } from "./volume-archive.ts";
 import { directoryOf, requireNoWriter } from "./volume-directories.ts";
 
+export interface FilesServerComponents extends FilesComponents {
+  /** Gets the path of a restored volume that replaces a directory of a project. */
+  readonly onRestored: (path: string) => Promise<void>;
+}
+
 export class FilesServer {
-  readonly #components: FilesComponents;
+  readonly #components: FilesServerComponents;
   /** The clean-up of a cut request must not end the pause or the container of the next one. */
   readonly #turns = new Serial();
 
-  constructor(components: FilesComponents) {
+  constructor(components: FilesServerComponents) {
     this.#components = components;
   }
 
@@ -68,11 +75,15 @@ export class FilesServer {
         await archiveToStream(directory.path, connection, { mayChange: request.isLive, signal });
         return;
       }
-      case "replace":
+      case "replace": {
         await endReplacement(components);
         await requireNoWriter(engine, await find(request.volume));
         await replaceFiles(components, request, reader.bytes());
+        const { path } = await find(request.volume);
+        if (path !== undefined && DIRECTORY_LABEL in request.labels)
+          await components.onRestored(path);
         connection.write(lineOf({}));
+      }
     }
   }
 }

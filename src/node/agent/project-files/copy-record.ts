@@ -5,17 +5,26 @@
 import { dirname, join } from "node:path";
 import { type FileFormat, formatFields, readFormatted } from "../../../base/disk/file-format.ts";
 import { readIfPresent, replaceFile } from "../../../base/disk/files.ts";
-import type { Copied } from "./copy-plan.ts";
+import type { Content, Copied } from "./copy-plan.ts";
 
 const FORMAT: FileFormat = { current: 1, since: "0.10.0", migrations: [] };
 
 export interface CopyRecord {
   readonly files: Copied;
+  /** The contents that earlier copies have written, the latest last. A snapshot may bring them back. */
+  readonly earlier: readonly (readonly [path: string, content: Content])[];
   /** By the service's name, the digest of the files with which its last task has started. */
   readonly services: Readonly<Record<string, string>>;
   /** The volume was empty, and its first copy is not complete yet. */
   readonly isNew: boolean;
 }
+
+export const EMPTY_RECORD: CopyRecord = {
+  files: new Map(),
+  earlier: [],
+  services: {},
+  isNew: false,
+};
 
 type Stored = Omit<CopyRecord, "files"> & { readonly files: ReturnType<Copied["entries"]> };
 
@@ -23,8 +32,8 @@ export function readRecord(volumePath: string): CopyRecord | undefined {
   const path = pathOf(volumePath);
   const text = readIfPresent(path);
   if (text === undefined) return undefined;
-  const { files, services, isNew } = readFormatted(path, text, FORMAT) as Stored;
-  return { files: new Map(files), services, isNew };
+  const { files, earlier, services, isNew } = readFormatted(path, text, FORMAT) as Stored;
+  return { files: new Map(files), earlier, services, isNew };
 }
 
 export async function writeRecord(volumePath: string, record: CopyRecord): Promise<void> {

@@ -144,6 +144,19 @@ it("a volume that has moved here keeps its files, and gets the missing ones", as
   assert.deepEqual(await volume.prepare(release({ edited: "2" })), ["edited"]);
 });
 
+it("a restored snapshot gets the present release's files, and keeps the program's", async () => {
+  await volume.copy(release({ page: "1", old: "1", edited: "1" }));
+  write({ edited: "mine" });
+  const snapshot = filesIn();
+  const present = release({ page: "2", new: "2", edited: "1" });
+  await volume.copy(present);
+  fs.rmSync(at("new"));
+  write(snapshot);
+  await volume.noteRestore();
+  assert.deepEqual(await volume.copy(present), []);
+  assert.deepEqual(filesIn(), { page: "2", new: "2", edited: "mine" });
+});
+
 it("a restart of a service of an earlier release brings no old file back, but its undo does", async () => {
   const old = release({ a: "1" }, { service: "other" });
   await volume.copy(old);

@@ -6,13 +6,15 @@ import { type PackEntry, privateEntriesOf } from "../../../shared/cluster/tasks/
 import type { Layout } from "../../../shared/cluster/volumes/project-mounts.ts";
 import type { FileOwner } from "../../engine/engine.ts";
 import { type Content, type Copied, type CopyPlan, copiedOf, planCopy } from "./copy-plan.ts";
-import { type CopyRecord, readRecord, writeRecord } from "./copy-record.ts";
+import { type CopyRecord, EMPTY_RECORD, readRecord, writeRecord } from "./copy-record.ts";
 import { OpenTree } from "./open-tree.ts";
 
 /** The mode of a volume that the Engine has just made. */
 const ENGINES_MODE = 0o755;
 /** A search ends after this many names. The directory then counts as having files of the program. */
 const SEARCHED_MAX = 5_000;
+/** The record keeps this many earlier contents. After a restore, an older one counts as the program's. */
+const EARLIER_MAX = 5_000;
 
 /** Files of a project. `owner` gets those that other users cannot read. */
 export interface Pack {
@@ -47,7 +49,7 @@ export class DirectoryVolume {
   /** Makes the record of a volume whose running task has these files mounted over it, as 0.9.0 does. Each has left an empty file. */
   async migrate(mounted: readonly PackEntry[]): Promise<void> {
     const left = mounted.map((it) => (it.kind === "file" ? { ...it, data: Buffer.of() } : it));
-    await writeRecord(this.#path, { files: copiedOf(left), services: {}, isNew: false });
+    await writeRecord(this.#path, { ...EMPTY_RECORD, files: copiedOf(left) });
   }
 
   /** Resolves with the paths at which `copy` would lose the program's files. It changes no file of the volume. */
@@ -62,7 +64,7 @@ export class DirectoryVolume {
   }
 
   /**
-   * Copies nothing if it resolves with conflicts. A volume that has files and no record has moved here, or was restored.
+   * Copies nothing if it resolves with conflicts. A volume that has files and no record has moved here, or was restored here.
    * It keeps them all, and gets the missing ones.
    */
   async copy(delivery: Delivery): Promise<readonly string[]> {
@@ -79,8 +81,25 @@ export class DirectoryVolume {
     if (record?.isNew === false && plan.conflicts.length > 0) return plan.conflicts;
     await this.#apply(plan, tracked);
     const services = { ...record?.services, [service]: digestOf(delivery) };
-    await writeRecord(this.#path, { files: copiedOf(tracked.entries), services, isNew: false });
+    const files = copiedOf(tracked.entries);
+    const earlier = earlierAfter(record ?? EMPTY_RECORD, files);
+    await writeRecord(this.#path, { files, earlier, services, isNew: false });
     return [];
+  }
+
+  /** A snapshot has the tracked files of its time. The record takes them for the last copy, so the next task brings its own. */
+  async noteRestore(): Promise<void> {
+    const record = readRecord(this.#path);
+    if (record === undefined) return;
+    const files = new Map(record.files);
+    for (const path of record.files.keys())
+      if ((await this.#tree.contentAt(path)) === undefined) files.delete(path);
+    for (const [path, contents] of Map.groupBy(record.earlier, ([each]) => each)) {
+      const found = await this.#tree.contentAt(path);
+      const [, content] = contents.find(([, each]) => each === found) ?? [];
+      if (content !== undefined) files.set(path, { content, mode: files.get(path)?.mode ?? 0 });
+    }
+    await writeRecord(this.#path, { ...record, files, services: {} });
   }
 
   /** Empty directories are no files. */
@@ -96,7 +115,7 @@ export class DirectoryVolume {
 
   /** It is written first, so that an interrupted copy continues. */
   async #firstRecord(): Promise<CopyRecord> {
-    const record = { files: new Map(), services: {}, isNew: true };
+    const record = { ...EMPTY_RECORD, isNew: true };
     await writeRecord(this.#path, record);
     return record;
   }
@@ -138,6 +157,13 @@ export class DirectoryVolume {
       await this.#tree.write(entry, privates.has(entry) ? owner : undefined);
     for (const { path, mode } of modes) await this.#tree.setAccess(path, mode);
   }
+}
+
+function earlierAfter({ files, earlier }: CopyRecord, next: Copied): CopyRecord["earlier"] {
+  const replaced = [...files]
+    .filter(([path, { content }]) => next.get(path)?.content !== content)
+    .map(([path, { content }]) => [path, content] as const);
+  return [...earlier, ...replaced].slice(-EARLIER_MAX);
 }
 
 /** A restart changes no file. So a service of an earlier release, as in an inactive profile, does not bring its old files back. */
