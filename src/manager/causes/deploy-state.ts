@@ -13,6 +13,7 @@ import { isCanary } from "../orchestrator/slots/slots.ts";
 import { hasFailed } from "../orchestrator/slots/task-end.ts";
 import { monitorMsOf } from "../orchestrator/updates/proof.ts";
 import { isOutdated } from "../orchestrator/updates/turns.ts";
+import { restoreHolding } from "../store/records/snapshot-records.ts";
 import type { Snapshot } from "../store/store.ts";
 import type { DeployState } from "./cause.ts";
 import type { Diagnosis } from "./diagnosis.ts";
@@ -54,6 +55,8 @@ function stateOfTasks(subject: Subject): DeployState {
   const { service, slots, running } = subject;
   const { condition, job } = progressOf(subject);
   const doneIf = (isDone: boolean) => (isDone && !hasSurplus(subject) ? "done" : "pending");
+  // A version that has not run must not count as good.
+  if (restoreHolding(subject.snapshot, service)?.state.kind === "running") return "pending";
   if (condition === "held" || condition === "stopped")
     return doneIf(running.length === 0 || isHeldPrepared(service));
   if (job !== undefined) {

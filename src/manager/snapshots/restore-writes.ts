@@ -1,4 +1,5 @@
 /** The transactions of a restore. Its record holds the services from the first one to the last. */
+import { present } from "../../base/data/defined.ts";
 import { ConflictError } from "../../base/errors.ts";
 import { newID } from "../../base/ids.ts";
 import { JOB_SLOT } from "../../shared/cluster/volumes/copy-records.ts";
@@ -32,6 +33,7 @@ export function beginRestore(tx: Transaction, request: RestoreRequest, plan: Res
     copies,
     spared,
     written: earlier.flatMap(({ written }) => written),
+    ...present({ isDoubted: earlier.some(({ isDoubted }) => isDoubted) }),
     savedAs: earlier.flatMap(({ savedAs }) => savedAs),
     state: { kind: "running", step: "stopping the services" },
   };
@@ -54,6 +56,16 @@ export function changeRestore(
     tx,
     all.map((it) => (it.id === id ? { ...it, ...change(it) } : it)),
   );
+}
+
+/** Ends these restores of a store that may be old, because they may have ended long ago. */
+export function doubtRestores(tx: Transaction, ids: readonly string[]): void {
+  const error = "the cluster's state was restored or repaired meanwhile";
+  const doubted = (restore: Restore): Restore =>
+    ids.includes(restore.id)
+      ? { ...restore, isDoubted: true, state: { kind: "failed", error } }
+      : restore;
+  putRestores(tx, restoresIn(tx).map(doubted));
 }
 
 /** Gives the replicas their restored copies, and lifts the hold. So no task is placed by an earlier claim. */

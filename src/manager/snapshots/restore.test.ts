@@ -1,8 +1,10 @@
 /** Plans and transactions of a restore, with the real control loops. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SNAPSHOTS } from "../../shared/cluster/nodes/node-features.ts";
 import type { Mount, Node } from "../../shared/cluster/objects.ts";
+import { deployStateOf } from "../causes/deploy-state.ts";
 import { diagnoser } from "../causes/diagnosis.ts";
 import { placedClaims } from "../local-volumes/volume-claims.ts";
 import type { SimulatedCluster } from "../orchestrator/testing/simulated-cluster.ts";
@@ -109,7 +111,13 @@ test("half a restore holds readers, updates, new services and moves, until it is
   await deploy(cluster, "reader", {}, [READ_ONLY]);
   const request = saved(cluster);
   const restore = await begin(cluster, request);
+  const verdict = () => {
+    const [now, db] = [cluster.store.view(), findService(cluster.store.view(), "db")];
+    return deployStateOf(now, db, diagnoser(now, 0)(db), 0);
+  };
+  assert.equal(verdict(), "pending");
   await fail(cluster, restore, restore.copies);
+  assert.equal(verdict(), "failed");
   await update(cluster, "db");
   await deploy(cluster, "renamed", {}, [LOG]);
   const spreads = () => ["db", "reader", "renamed", "load"].map((id) => cluster.spread(id));

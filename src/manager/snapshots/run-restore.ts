@@ -38,7 +38,7 @@ export async function runRestore(job: Job, restore: Restore): Promise<void> {
   const stored = (await job.repository.list()).flatMap((saved) => saved.copies);
   if (!copies.every(({ source }) => stored.some(({ resticID }) => resticID === source.resticID)))
     throw new ConflictError(`the repository no longer has snapshot ${restore.snapshotID}`);
-  const savedAs = await savePresent(job, unsaved);
+  const savedAs = await savePresent(job, restore.isDoubted ? copies : unsaved);
   await store.update((tx) =>
     changeRestore(tx, id, (it) => ({
       written: [...it.written, ...unsaved.map(({ volume, nodeID }) => ({ volume, nodeID }))],

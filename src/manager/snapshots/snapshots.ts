@@ -24,15 +24,16 @@ import type { Snapshot, Store } from "../store/store.ts";
 import type { SnapshotHead } from "./catalog.ts";
 import type { Job } from "./node-files.ts";
 import { type OpenRepository, RepositoryLockedError } from "./repository.ts";
-import { changeRestore, isAbandoned } from "./restore-writes.ts";
+import { changeRestore, doubtRestores, isAbandoned } from "./restore-writes.ts";
 import { runRestore } from "./run-restore.ts";
 import { type BackUpState, newHead, takeSnapshot } from "./take-snapshot.ts";
 
 const HOUR_MS = 3_600_000;
 /** A snapshot is repeated after this time if the repository has failed. */
 const RETRY_MS = HOUR_MS;
+const WEEK_MS = 7 * 24 * HOUR_MS;
 /** A little less than a week, so that the check follows the same night's snapshot each time. */
-const CHECK_MS = (7 * 24 - 6) * HOUR_MS;
+const CHECK_MS = WEEK_MS - 6 * HOUR_MS;
 /** The longest wait for the schedule's next time, because the host's clock can jump. */
 const LOOK_MS_MAX = 60_000;
 
@@ -78,7 +79,7 @@ export class Snapshots implements Startable {
 
   start(): void {
     const { store, mayBeOld } = this.#components;
-    if (mayBeOld) this.#doubted = restoresIn(store.view()).map(({ id }) => id);
+    if (mayBeOld) this.#doubted = unfinishedRestores(store.view()).map(({ id }) => id);
     this.#unsubscribe = store.subscribe(({ changes }) => {
       if (!changes.some((it) => changesSnapshotSettings(it) || changesRestores(it))) return;
       if (this.#work?.isOver(store.view())) this.#work.end.abort();
@@ -104,21 +105,30 @@ export class Snapshots implements Startable {
   async #pass(): Promise<void> {
     const { store, clock } = this.#components;
     this.#timer?.cancel();
+    if (this.#doubted.length > 0) await store.update((tx) => doubtRestores(tx, this.#doubted));
+    this.#doubted = [];
     const snapshot = store.view();
     const [settings, restore] = [snapshotSettings(snapshot), runningRestore(snapshot)];
-    if (settings !== undefined && restore !== undefined)
-      return await this.#run(
-        settings,
-        () => false,
-        (job) => this.#restore(job, restore),
-      );
-    const waitMs = settings ? dueMs(settings, snapshotResults(snapshot)) - clock.now() : Infinity;
-    if (settings !== undefined && waitMs <= 0) {
+    let waitMs = LOOK_MS_MAX;
+    if (settings !== undefined) {
+      if (restore !== undefined)
+        return await this.#run(
+          settings,
+          () => false,
+          (job) => this.#restore(job, restore),
+        );
+      const results = snapshotResults(snapshot);
       const isOver = (now: Snapshot) =>
         snapshotSettings(now)?.repository !== settings.repository || !!runningRestore(now);
-      return await this.#run(settings, isOver, (job) => this.#snapshot(job, settings));
-    }
-    if (settings === undefined && unfinishedRestores(snapshot).length === 0) return;
+      waitMs = dueMs(settings, results) - clock.now();
+      if (waitMs <= 0)
+        return await this.#run(settings, isOver, (job) => this.#snapshot(job, settings));
+      // A schedule may have longer gaps than a week.
+      if (clock.now() - (results.upkeepAtMs ?? Infinity) >= WEEK_MS)
+        return await this.#run(settings, isOver, (job) =>
+          this.#keepUp(job, newHead(job, "regular")),
+        );
+    } else if (unfinishedRestores(snapshot).length === 0) return;
     const look = () => this.#reconciler.markDirty();
     this.#timer = clock.timer("snapshots", Math.min(waitMs, LOOK_MS_MAX), look);
     if (!unfinishedRestores(snapshot).some((it) => isAbandoned(snapshot, it))) return;
@@ -151,8 +161,6 @@ export class Snapshots implements Startable {
     const { store, log } = this.#components;
     const fields = { of: restore.name, snapshot: restore.snapshotID };
     try {
-      if (this.#doubted.includes(restore.id))
-        throw new Error("the cluster's state was restored or repaired meanwhile");
       await runRestore(job, restore);
       log.info("restored a snapshot", fields);
     } catch (error) {
@@ -183,24 +191,27 @@ export class Snapshots implements Startable {
 
   /** Expires old snapshots, and checks the repository if that is due. */
   async #keepUp(job: Job, { cluster, timeMs }: SnapshotHead): Promise<void> {
-    const { checkedAtMs, upkeepError } = snapshotResults(job.store.view());
-    const isDue = timeMs - (checkedAtMs ?? 0) >= CHECK_MS;
+    const { checkedAtMs, upkeepError: earlier } = snapshotResults(job.store.view());
+    let outcome: Pick<SnapshotResults, "checkedAtMs" | "upkeepError"> = {};
     try {
       // Nothing is removed from a damaged repository.
-      if (isDue) await job.repository.check();
+      if (timeMs - (checkedAtMs ?? -Infinity) >= CHECK_MS) {
+        await job.repository.check();
+        outcome = { checkedAtMs: timeMs };
+      }
       await job.repository.expire(cluster);
-      await this.#record(job, ({ upkeepError: _ended, ...results }) => ({
-        ...results,
-        ...defined({ checkedAtMs: isDue ? timeMs : undefined }),
-      }));
     } catch (error) {
       job.signal.throwIfAborted();
       // The lock of a dead leader or of another cluster passes, so it is a problem only after a second week.
       const sinceMs = checkedAtMs ?? snapshotSettings(job.store.view())?.sinceMs ?? 0;
-      const isPassing = error instanceof RepositoryLockedError && timeMs - sinceMs < 2 * CHECK_MS;
-      if (isPassing || upkeepError === messageOf(error)) return;
-      await this.#record(job, (results) => ({ ...results, upkeepError: messageOf(error) }));
+      const isPassing = error instanceof RepositoryLockedError && timeMs - sinceMs < 2 * WEEK_MS;
+      outcome = { ...outcome, ...defined({ upkeepError: isPassing ? earlier : messageOf(error) }) };
     }
+    await this.#record(job, ({ upkeepError: _ended, ...results }) => ({
+      ...results,
+      ...outcome,
+      upkeepAtMs: timeMs,
+    }));
   }
 
   async #record({ store, signal }: Job, change: (it: SnapshotResults) => SnapshotResults) {

@@ -40,6 +40,8 @@ export interface SnapshotResults {
   readonly completeAtMs?: number;
   /** The last check that has passed. */
   readonly checkedAtMs?: number;
+  /** The last attempt at the expiry and the check. */
+  readonly upkeepAtMs?: number;
   /** Present while the expiry or the check fails. */
   readonly upkeepError?: string;
 }
@@ -96,6 +98,8 @@ export interface Restore {
   readonly spared: readonly string[];
   /** The copies that may be half written, by this restore or by an earlier attempt. */
   readonly written: readonly Pick<RestoredCopy, "volume" | "nodeID">[];
+  /** This record comes from a backup of the store. The written copies may be whole, and have newer data. */
+  readonly isDoubted?: true;
   /** The snapshots with the files that it replaces. */
   readonly savedAs: readonly string[];
   readonly state:
