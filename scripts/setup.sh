@@ -51,7 +51,8 @@ programs="pg_ctlcluster:postgresql etcdctl:etcd-client redis-server:redis-server
   mosquitto_pub:mosquitto-clients memcached:memcached beanstalkd:beanstalkd bindfs:bindfs"
 machines="qemu-system-x86_64:qemu-system-x86 mmdebstrap:mmdebstrap mkfs.ext4:e2fsprogs ssh:openssh-client faketime:faketime"
 kernels="qemu-system-x86_64:qemu-system-x86 mmdebstrap:mmdebstrap modprobe:kmod cpio:cpio xz:xz-utils"
-release="slirp4netns:slirp4netns original-awk:original-awk rpmbuild:rpm $soak $machines $kernels"
+release="slirp4netns:slirp4netns original-awk:original-awk rpmbuild:rpm mariadbd:mariadb-server-core
+  mariadb:mariadb-client-core sqlite3:sqlite3 redis-cli:redis-tools $soak $machines $kernels"
 bench="$soak docker-registry:docker-registry wg:wireguard-tools perf:linux-perf keepalived:keepalived wrk:wrk iperf3:iperf3 /usr/bin/time:time caddy:caddy h2load:nghttp2-client $stream
   /usr/lib/python3/dist-packages/requests/__init__.py:python3-requests /usr/share/nodejs/ws/package.json:node-ws"
 
