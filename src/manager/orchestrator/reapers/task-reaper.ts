@@ -1,5 +1,5 @@
 /**
- * Deletes tasks that are not needed any more: ended ones that should be removed, and a slot's oldest ones beyond the
+ * Deletes tasks that are not needed any more: ended ones that should be removed, and a slot's ended ones beyond the
  * cluster's history limit. A task that may still run is deleted only if it is orphaned.
  */
 
@@ -14,10 +14,15 @@ import { findCluster } from "../../store/queries/finders.ts";
 import { isRebalancingProgress } from "../../store/queries/rebalancing.ts";
 import type { Change, Snapshot, Store, StoreEvent } from "../../store/store.ts";
 import { type Slot, slotsOf } from "../slots/slots.ts";
+import { hasFailed } from "../slots/task-end.ts";
 import { recordedProofOf } from "../updates/proof.ts";
 
 /** Docker's default of `--task-history-limit`. */
 const HISTORY_LIMIT = 5;
+/** A task that fails within this time has hardly served. A default health check needs 90 s to fail. */
+const FAILED_START_MS = 5 * 60_000;
+/** The failed starts among so many last tasks of a slot stay. The newest failure's log may not have arrived yet. */
+const RECENT_TASKS = 3;
 
 export interface TaskReaperComponents {
   readonly store: Store;
@@ -171,12 +176,28 @@ function planReaping(snapshot: Snapshot, serviceID: string, limit: number): read
   return removed;
 }
 
-/** The limit includes the running task. The newest task is always kept, since it records how the slot ended. */
+/**
+ * The limit includes the running task. The newest task is always kept, since it records how the slot ended.
+ *
+ * The crashes of a bad version must not push out the logs of the versions that have served. So failed starts go first. The
+ * last ones explain the slot's state, and stay beyond the limit rather than take another task's place.
+ */
 function excessHistory(slot: readonly Task[], limit: number): readonly Task[] {
   const excess = slot.length - Math.max(1, limit);
   if (excess <= 0) return [];
-  const isHistory = (task: Task) => phaseOf(task) === "history";
-  return slot.slice(0, -1).filter(isHistory).slice(0, excess);
+  const history = slot.slice(0, -1).filter((task) => phaseOf(task) === "history");
+  const recent = slot.slice(-Math.max(1, Math.min(limit, RECENT_TASKS)));
+  const failed = slot.slice(0, -1).filter(isFailedStart);
+  const earlier = history.filter((task) => isFailedStart(task) && !recent.includes(task));
+  const served = history.filter((task) => !isFailedStart(task));
+  return [...earlier.slice(0, excess), ...served.slice(0, Math.max(0, excess - failed.length))];
+}
+
+/** Whether a short-lived task has failed, or was only a further attempt. A job's failed runs are those that users look for. */
+function isFailedStart(task: Task): boolean {
+  const lifeMs = Date.parse(task.status.timestamp) - Date.parse(task.createdAt);
+  const isOfCrashes = hasFailed(task) || task.orchestration?.origin === "restart";
+  return isOfCrashes && task.jobIteration === undefined && lifeMs < FAILED_START_MS;
 }
 
 /** Whether an unwanted task's node was removed or has left, so that its end will never be reported. */
