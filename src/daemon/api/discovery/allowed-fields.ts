@@ -1,5 +1,5 @@
 /**
- * The fields of Docker's JSON that the discovery socket shows: those that Traefik and Prometheus read. Passwords also
+ * The fields of Docker's JSON that the discovery socket shows: those that Traefik, Prometheus and `docker service ls` read. Passwords also
  * stand in commands, health checks, driver options and errors, so a field is hidden until it is listed here.
  */
 import { isRecord, recordOf } from "../../../base/data/decode.ts";
@@ -16,11 +16,17 @@ export const SERVICE: Shape = {
     Name: true,
     Labels: "labels",
     TaskTemplate: TASK_SPEC,
-    Mode: { Replicated: values("Replicas"), Global: {}, ReplicatedJob: {}, GlobalJob: {} },
+    Mode: {
+      Replicated: values("Replicas"),
+      Global: {},
+      ReplicatedJob: values("MaxConcurrent", "TotalCompletions"),
+      GlobalJob: {},
+    },
     EndpointSpec: values("Mode"),
   },
   Endpoint: { Ports: PORT, VirtualIPs: values("NetworkID", "Addr") },
   UpdateStatus: values("State"),
+  ServiceStatus: values("RunningTasks", "DesiredTasks", "CompletedTasks"),
 };
 
 export const TASK: Shape = {
