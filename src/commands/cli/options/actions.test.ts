@@ -63,8 +63,9 @@ test("no example of the help gets a warning", () => {
 test("each action of a usage line is declared, and each option belongs to one", () => {
   for (const [name, command] of commands) {
     const { operands = "", options = {}, actions = {} } = command;
-    // Words in inner brackets are an action's own operands.
-    const inUsage = operands.replaceAll(/ \[[a-z|]+\]|--\w+/g, "").match(/[a-z][a-z-]+/g) ?? [];
+    // Words in inner brackets are an action's own operands, and so are those after a first operand.
+    const inUsage =
+      operands.replaceAll(/ \[[a-z|]+\]|--\w+|^[A-Z]+ [a-z|]+$/g, "").match(/[a-z][a-z-]+/g) ?? [];
     assert.deepEqual(new Set(actionWords(command)), new Set(inUsage), name);
     if (inUsage.length === 0) continue;
     const used = inUsage.flatMap((word) => actions[word]?.options ?? []);
