@@ -27,7 +27,7 @@ const ORDERS: Readonly<Record<string, readonly (readonly string[])[]>> = {
     ["orchestrator", "dispatcher"],
     ["autoscaler"],
     ["causes"],
-    ["control", "snapshots"],
+    ["alerts", "control", "snapshots"],
     ["one-offs", "rebalancer", "releases", "volume-moves"],
   ],
   "src/node": [
