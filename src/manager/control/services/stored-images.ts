@@ -35,8 +35,11 @@ export function withStoredBuild(
   stored: ServiceSpec,
   spec: ServiceSpec,
 ): ServiceSpec {
-  if (!isStoredBuild(choice, stored, spec)) return spec;
-  const [image, { taskTemplate }] = [imageOf(stored), spec];
+  return isStoredBuild(choice, stored, spec) ? withImage(spec, imageOf(stored)) : spec;
+}
+
+export function withImage(spec: ServiceSpec, image: string): ServiceSpec {
+  const { taskTemplate } = spec;
   return {
     ...spec,
     labels: IMAGE_LABEL in spec.labels ? { ...spec.labels, [IMAGE_LABEL]: image } : spec.labels,
