@@ -33,7 +33,7 @@ const SENTENCES: readonly (readonly [string, (words: readonly string[]) => Exit]
     ([run = "", node]) => ({ steps: [run], promised: [`on ${node}`] }),
   ],
   [
-    "an empty volume, run 'docker ps [^']+' on (\\w+)",
+    "an empty volume, run 'weft volume rm \\w+ (\\w+)'",
     ([node]) => ({ steps: [`delete ${node}`], promised: ["empty"] }),
   ],
   [

@@ -27,6 +27,8 @@ const GROUPS: Readonly<Record<string, Loaders>> = {
     secret: async () => (await import("./set-payload.ts")).setPayloadCommand("secret"),
     promote: async () => (await import("./promote.ts")).promoteCommand,
     rebalance: async () => (await import("./rebalance/rebalance.ts")).rebalanceCommand,
+    maintenance: async () => (await import("./maintenance.ts")).maintenanceCommand,
+    rm: async () => (await import("./rm.ts")).rmCommand,
     volume: async () => (await import("./volume/volume.ts")).volumeCommand,
   },
   "Host names and traffic": {
@@ -41,6 +43,8 @@ const GROUPS: Readonly<Record<string, Loaders>> = {
   },
   Installation: {
     setup: async () => (await import("./setup.ts")).setupCommand,
+    gate: async () => (await import("./gate/gate.ts")).gateCommand,
+    notify: async () => (await import("./notify.ts")).notifyCommand,
     "docker-socket": async () => (await import("./docker-socket.ts")).dockerSocketCommand,
     import: async () => (await import("./import.ts")).importCommand,
     demo: async () => (await import("./demo.ts")).demoCommand,

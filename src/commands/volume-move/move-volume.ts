@@ -42,8 +42,8 @@ export async function moveVolume(body: VolumeMoveRequest, init: MoveInit): Promi
     throw new UnavailableError(`${reason}\n${outcome}`, { cause: error });
   }
   await lease.end();
-  print(`The old copy stays on ${From}, and no task starts on it. To delete it, run there:`);
-  for (const volume of Volumes) print(`  ${removalCommandOf(volume)}`);
+  print(`The old copy stays on ${From}, and no task starts on it. To delete it, run:`);
+  for (const volume of Volumes) print(`  ${removalCommandOf(volume, From)}`);
 }
 
 async function takeSteps(
@@ -77,7 +77,7 @@ function outcomeOf({ From, To, Volumes }: VolumeMoveAnswer, isMoved: boolean | u
     return "The move ends by itself. 'weft volume ls' then shows which copy is in use.";
   if (isMoved) return `The data has moved to ${To}. 'weft why' shows the state of its tasks.`;
   return [
-    `The data stays on ${From}. Another attempt continues the partial copy on ${To}. To delete that, run there:`,
-    ...Volumes.map((volume) => `  ${removalCommandOf(volume)}`),
+    `The data stays on ${From}. Another attempt continues the partial copy on ${To}. To delete that, run:`,
+    ...Volumes.map((volume) => `  ${removalCommandOf(volume, To)}`),
   ].join("\n");
 }

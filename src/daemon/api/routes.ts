@@ -54,6 +54,7 @@ import {
   postVolume,
   putVolume,
 } from "./volumes/volumes.ts";
+import { getNotify, postNotify } from "./weft/alerts/notify.ts";
 import { postAcmeDisable, postAcmeEnable, postAcmeRenew, postAcmeRetry } from "./weft/http/acme.ts";
 import { getAcme } from "./weft/http/acme-status.ts";
 import { postAcmeDNS } from "./weft/http/acme-zones.ts";
@@ -80,14 +81,19 @@ import {
 import { postSnapshotRestore } from "./weft/snapshots/snapshot-restores.ts";
 import { postSnapshotsDisable, postSnapshotsEnable } from "./weft/snapshots/snapshot-settings.ts";
 import { getSnapshotStatus, listSnapshots, postSnapshot } from "./weft/snapshots/snapshots.ts";
+import { attachNewImages, postImages } from "./weft/stacks/image-releases.ts";
+import { postMaintenance } from "./weft/stacks/maintenance.ts";
+import { getReleaseChanges } from "./weft/stacks/one-release.ts";
 import { listReleases } from "./weft/stacks/release-list.ts";
 import { getStackAddresses } from "./weft/stacks/stack-addresses.ts";
 import { attachImages, postRelease, postStackPlan } from "./weft/stacks/stack-deploys.ts";
 import { listKeptImages } from "./weft/stacks/stack-images.ts";
 import { postImagePull } from "./weft/stacks/stack-pulls.ts";
+import { listStackTasks, listStackVolumes, postStackRemoval } from "./weft/stacks/stack-removal.ts";
 import { postRollback, postRollbackPlan } from "./weft/stacks/stack-rollbacks.ts";
 import { tracePacket } from "./weft/trace/trace.ts";
 import { getVolumePolicy, postVolumePolicy } from "./weft/volumes/policy.ts";
+import { getVolumeDeletion, postVolumeDeletion } from "./weft/volumes/volume-deletion.ts";
 import {
   deleteVolumeMove,
   inspectVolumeMove,
@@ -274,6 +280,21 @@ export const API_ROUTES: readonly ApiRoute[] = [
     postRollback,
     "commits an earlier good release of a stack again, as a new one",
   ),
+  {
+    ...change(
+      "POST",
+      "/weft/stacks/:name/images",
+      postImages,
+      "commits the running release again, with other tags of its images",
+    ),
+    prepare: attachNewImages,
+  },
+  weft(
+    "GET",
+    "/weft/stacks/:name/releases/:number",
+    getReleaseChanges,
+    "names the settings that a release has changed",
+  ),
   weft("POST", "/weft/images/pull", postImagePull, "pulls an image to this manager, for a deploy"),
   weft(
     "GET",
@@ -288,6 +309,37 @@ export const API_ROUTES: readonly ApiRoute[] = [
     getStackAddresses,
     "lists the addresses at which a stack answers",
   ),
+  change(
+    "POST",
+    "/weft/stacks/:name/maintenance",
+    postMaintenance,
+    "begins or ends the maintenance of a stack, and waits for the nodes",
+  ),
+  change(
+    "POST",
+    "/weft/stacks/:name/remove",
+    postStackRemoval,
+    "removes a stack's services, secrets, configs and networks",
+  ),
+  weft(
+    "GET",
+    "/weft/stacks/:name/tasks",
+    listStackTasks,
+    "lists the tasks of a stack that have not ended",
+  ),
+  weft(
+    "GET",
+    "/weft/stacks/:name/volumes",
+    listStackVolumes,
+    "asks all nodes for the volumes of a stack, also of a removed one",
+  ),
+  weft(
+    "GET",
+    "/weft/notify",
+    getNotify,
+    "shows the hosts that get alerts and heartbeats, and their last failures",
+  ),
+  change("POST", "/weft/notify", postNotify, "tests and stores their URLs"),
   weft(
     "GET",
     "/weft/mesh",
@@ -316,7 +368,7 @@ export const API_ROUTES: readonly ApiRoute[] = [
     "GET",
     "/weft/stats",
     getStats,
-    "measures the CPU and memory of all tasks, or with `service=NAME` of one service",
+    "measures the CPU and memory of all tasks, or with `service=NAME` of one service or stack",
   ),
   change("POST", "/weft/runs", postRun, "prepares a task of `service` for `weft run`"),
   weft(
@@ -430,6 +482,13 @@ export const API_ROUTES: readonly ApiRoute[] = [
     postVolumeReturn,
     "moves the tasks that have left the volume in `volume` on the node in `node` back to it. `force` accepts a stale copy",
   ),
+  weft(
+    "GET",
+    "/weft/volumes/rm",
+    getVolumeDeletion,
+    "checks whether the volume in `volume` can be deleted on the node in `node`",
+  ),
+  change("POST", "/weft/volumes/rm", postVolumeDeletion, "deletes that copy"),
   weft(
     "GET",
     "/weft/volumes/movable",

@@ -238,6 +238,7 @@ export class MemberRole implements Startable {
             connect: (addr) => connectForRelay(addr, this.#init.certificates),
             containerOf: (taskID) => this.agent.containerOf(taskID),
             usage: () => this.agent.queries.usage(),
+            volumes: this.#components.engine,
             serve: this.#init.serveTask,
             serveFiles: this.#init.serveFiles,
           },

@@ -8,6 +8,8 @@ import { type Startable, stopAll } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import { CertificateOrders } from "../../manager/acme/certificate-orders.ts";
 import { openIssuer } from "../../manager/acme/open-issuer.ts";
+import { Notifier } from "../../manager/alerts/notifier.ts";
+import { callReceiver } from "../../manager/alerts/receiver.ts";
 import { Autoscaler } from "../../manager/autoscaler/autoscaler.ts";
 import { RootRotator } from "../../manager/ca/root-rotation.ts";
 import { Dispatcher } from "../../manager/dispatcher/dispatcher.ts";
@@ -29,6 +31,8 @@ import { readHostRoutes } from "../../node/agent/host/host-routes.ts";
 import { hasBrokenPath } from "../../shared/cluster/nodes/network-problems.ts";
 import type { Plugins } from "../../shared/plugins/plugins.ts";
 import type { ImageSource } from "../../shared/protocol/image-transfer.ts";
+import { sightingOf } from "../api/weft/alerts/sighting.ts";
+import { type OwnStatus, whyOf } from "../api/weft/reports/why.ts";
 import { ClusterLock } from "./cluster-lock.ts";
 import { ManagerMembers } from "./manager-members.ts";
 import type { OtherManagers } from "./other-managers.ts";
@@ -60,6 +64,7 @@ export interface LeaderComponents {
   readonly goneTasks: (nodeID: string) => readonly string[];
   /** Whether this manager's gossip has the node as alive. */
   readonly isAliveInGossip: (nodeID: string) => boolean;
+  readonly ownStatus: () => Omit<OwnStatus, "nodeID">;
 }
 
 /** A new one is created each time this manager becomes the leader. */
@@ -71,6 +76,7 @@ export class LeaderRole implements Startable {
   readonly lock: ClusterLock;
   readonly oneOffs: OneOffs;
   readonly snapshots: Snapshots;
+  readonly notifier: Notifier;
   readonly #components: LeaderComponents;
   readonly #rebalancer: Rebalancer;
   readonly #autoscaler: Autoscaler;
@@ -114,6 +120,20 @@ export class LeaderRole implements Startable {
       survey: () => this.dispatcher.surveyUsage(),
     });
     this.#releases = new ReleaseKeeper({ store, clock, log });
+    this.notifier = new Notifier({
+      store,
+      clock,
+      log,
+      call: callReceiver,
+      look: (snapshot, sinceMs) => {
+        const status = { nodeID, ...components.ownStatus() };
+        return sightingOf(
+          snapshot,
+          whyOf(snapshot, new URLSearchParams(), status, clock.now()),
+          sinceMs,
+        );
+      },
+    });
     this.#moveReaper = new MoveReaper({ store, clock, log });
     this.oneOffs = new OneOffs({ store, clock, log });
     this.snapshots = new Snapshots({
@@ -153,6 +173,7 @@ export class LeaderRole implements Startable {
     this.#rebalancer.start();
     this.#autoscaler.start();
     this.#releases.start();
+    this.notifier.start();
     this.#moveReaper.start();
     this.snapshots.start();
     this.#orders.start();
@@ -181,6 +202,7 @@ export class LeaderRole implements Startable {
     await stopAll([
       () => this.oneOffs.stop(),
       () => this.snapshots.stop(),
+      () => this.notifier.stop(),
       () => this.lock.stop(),
       () => this.stopMembers(),
       () => this.#orders.stop(),

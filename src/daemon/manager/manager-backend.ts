@@ -44,10 +44,13 @@ export function managerBackend(init: ManagerBackendInit): ManagerBackend {
     logs: (subscription, signal) => leading().dispatcher.logs(subscription, signal),
     oneOffs: () => leading().oneOffs,
     snapshots: () => leading().snapshots,
+    notifier: () => leading().notifier,
     checkSecretDriver: async (name) => void (await plugins.find(name, SECRET_PROVIDER)),
     hostRoutes: readHostRoutes,
     surveyMesh: async (what) => await leading().dispatcher.surveyMesh(what),
     surveyUsage: async () => await leading().dispatcher.surveyUsage(),
+    awaitRoutes: async (serviceIDs) => await leading().dispatcher.awaitRoutes(serviceIDs),
+    nodeVolumes: () => leading().dispatcher.volumes,
     get relays() {
       return init.leader()?.dispatcher.relays;
     },

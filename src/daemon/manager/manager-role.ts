@@ -392,6 +392,11 @@ export class ManagerRole implements Startable {
       backUpState: this.#init.backUpState,
       goneTasks: this.#init.goneTasks,
       isAliveInGossip: this.#init.isAliveInGossip,
+      ownStatus: () => ({
+        warnings: this.warnings,
+        outdated: this.outdated,
+        diskProblem: this.diskProblem,
+      }),
     });
     try {
       await leader.start();

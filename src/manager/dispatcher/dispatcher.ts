@@ -52,8 +52,10 @@ import { addSilence, markAllUnknown } from "./nodes/node-writes.ts";
 import { StateWriter } from "./nodes/state-writer.ts";
 import { RelayBroker } from "./relay-broker.ts";
 import { ReportWriter } from "./report-writer.ts";
+import { awaitRoutes } from "./route-wait.ts";
 import { DriverSecrets } from "./secrets/driver-secrets.ts";
 import { UsageSurvey } from "./usage-survey.ts";
+import { VolumeRequests } from "./volume-requests.ts";
 
 export interface DispatcherComponents {
   readonly store: Store;
@@ -78,6 +80,7 @@ export class Dispatcher implements Startable {
   readonly images: ImageBroker;
   /** The connections between managers' APIs and the tasks' nodes. */
   readonly relays: RelayBroker;
+  readonly volumes: VolumeRequests;
   readonly #store: Store;
   readonly #clock: Clock;
   readonly #log: Logger;
@@ -114,6 +117,7 @@ export class Dispatcher implements Startable {
     this.#logs = new LogBroker({ store, clock, sessionOf: (nodeID) => sessions.get(nodeID) });
     this.relays = new RelayBroker({ store, clock, sessionOf: (nodeID) => sessions.get(nodeID) });
     this.#usage = new UsageSurvey(clock);
+    this.volumes = new VolumeRequests(clock, sessions);
     const { imageSource: source, nodeID: ownID } = components;
     this.images = new ImageBroker({ store, clock, log, sessions, source, nodeID: ownID });
     this.#liveness = new NodeLiveness({
@@ -170,6 +174,7 @@ export class Dispatcher implements Startable {
       logs: this.#logs,
       relays: this.relays,
       usage: this.#usage,
+      volumes: this.volumes,
       images: this.images,
       keys: this.#keys,
       onGone: components.onGone ?? (() => {}),
@@ -302,6 +307,12 @@ export class Dispatcher implements Startable {
   challengesAnswered(hosts: readonly string[], signal: AbortSignal): Promise<void> {
     const components = { store: this.#store, clock: this.#clock, sessions: this.#sessions };
     return challengesAnswered({ ...components, mesh: () => this.#updates.mesh }, hosts, signal);
+  }
+
+  /** Waits for the nodes to apply the routes of these services. Resolves with the nodes that have not. */
+  awaitRoutes(serviceIDs: readonly string[]): Promise<readonly Node[]> {
+    const components = { store: this.#store, clock: this.#clock, sessions: this.#sessions };
+    return awaitRoutes({ ...components, mesh: () => this.#updates.mesh }, serviceIDs);
   }
 
   /** The gossip of this manager's own node suspects a member, or has declared it dead. */

@@ -46,6 +46,7 @@ import type { StateWriter } from "./nodes/state-writer.ts";
 import type { RelayBroker } from "./relay-broker.ts";
 import type { ReportWriter } from "./report-writer.ts";
 import type { UsageSurvey } from "./usage-survey.ts";
+import type { VolumeRequests } from "./volume-requests.ts";
 
 /**
  * Weft's agent has four reports under way at most. A node with more loses its session, because the store cannot keep up.
@@ -85,6 +86,7 @@ export interface NodeFramesComponents {
   readonly logs: LogBroker;
   readonly relays: RelayBroker;
   readonly usage: UsageSurvey;
+  readonly volumes: VolumeRequests;
   readonly images: ImageBroker;
   readonly keys: KeySpread;
   /** A node has left the cluster, or was removed. */
@@ -181,6 +183,9 @@ export class NodeFrames {
         break;
       case "usage":
         this.#components.usage.onAnswer(session.nodeID, kind.value);
+        break;
+      case "volumesAnswer":
+        this.#components.volumes.onAnswer(session.nodeID, kind.value);
         break;
       case "heldImages":
         this.#components.images.providers.onAnswer(session, kind.value);

@@ -244,6 +244,14 @@ export class NodeSession {
     this.#send({ case: "askUsage", value: { question } });
   }
 
+  listVolumes(question: number, stack: string, names: readonly string[]): void {
+    this.#send({ case: "listVolumes", value: { question, stack, names: [...names] } });
+  }
+
+  deleteVolume(question: number, name: string): void {
+    this.#send({ case: "deleteVolume", value: { question, name } });
+  }
+
   answerAttach(value: AttachedInit): void {
     this.#send({ case: "attached", value });
   }

@@ -21,6 +21,7 @@ import type {
 import type { ContainerOptions } from "../../shared/cluster/tasks/container-labels.ts";
 import type { ContainerNames } from "../../shared/cluster/tasks/task-names.ts";
 import type { PluginRecords } from "../../shared/plugins/network-plugin.ts";
+import type { VolumeAccess } from "../../shared/protocol/assignment.ts";
 
 /**
  * A restarted Engine answers again within this time. If it is away for longer, the node goes down, and managers replace
@@ -242,7 +243,7 @@ export interface EngineDescription extends Omit<NodeDescription, "addresses"> {
   readonly keepsContainers?: true;
 }
 
-export interface Engine {
+export interface Engine extends VolumeAccess {
   /** Describes the node. Throws UnavailableError if the Engine does not answer. */
   describe(): Promise<EngineDescription>;
   /** False while the Engine stops, although it may still answer other calls. Never rejects. */

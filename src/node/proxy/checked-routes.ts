@@ -11,6 +11,7 @@ import {
   isHeaderValue,
 } from "../../shared/cluster/labels/route-option-values.ts";
 import { type RouteOptions } from "../../shared/cluster/routes/http-labels.ts";
+import { isPageMessage } from "../../shared/cluster/routes/maintenance-page.ts";
 import type { ProxyProblem, ProxyRoute, ProxyServer } from "./proxy.ts";
 
 export interface CheckedRoutes {
@@ -45,7 +46,8 @@ function areOptions({ hsts = "", redirect = "", ...options }: RouteOptions): boo
   return (
     [hsts, redirect, ...headers.map(({ value }) => value)].every(isHeaderValue) &&
     headers.every(({ name }) => headerNameProblem(name) === undefined) &&
-    bytesOfHeaders(headers) <= HEADER_BYTES_MAX
+    bytesOfHeaders(headers) <= HEADER_BYTES_MAX &&
+    isPageMessage(options.maintenance ?? "")
   );
 }
 

@@ -4,7 +4,7 @@ import { mapFile } from "./haproxy-tables.ts";
 import { luaScript } from "./lua/scripts.ts";
 import type { ProxyRoute } from "./proxy.ts";
 
-const FIELDS = ["hsts", "redirect", "request", "response"] as const;
+const FIELDS = ["hsts", "redirect", "request", "response", "maintenance"] as const;
 type Field = (typeof FIELDS)[number];
 
 /** The content types to compress. HAProxy compares the beginning of a type. Event streams are not among them. */
@@ -37,6 +37,7 @@ export function optionsEntry({ path = "", options }: ProxyRoute): string | undef
     redirect,
     request: `${strip ? path : ""}${linesOf([...prefix, ...requestHeaders])}`,
     response: linesOf(responseHeaders),
+    maintenance: options.maintenance ? `${options.maintenance}\n` : "",
   };
   return FIELDS.map((name) => Buffer.from(texts[name]).toString("base64")).join("|");
 }
@@ -51,6 +52,9 @@ export function optionRules(directory: string, auth: string): string {
   const given = (name: Field) => `{ ${field(name)} -m len gt 0 }`;
   const target = `%[${field("redirect")}]%[var(txn.rest)] if ${given("redirect")}`;
   return `  http-request set-var(txn.options) var(txn.id),map(${mapFile(directory, "options")})
+  http-request lua.show-page if ${given("maintenance")}
+  # After a failure of the script, no request may reach a task.
+  http-request return status 503 if ${given("maintenance")}
 ${auth}
   http-request lua.change-request if ${given("request")}
   http-request set-var(txn.rest) pathq if ${given("redirect")}
@@ -66,5 +70,6 @@ export function optionScript(): string {
   return luaScript("options", {
     REQUEST_FIELD: FIELDS.indexOf("request") + 1,
     RESPONSE_FIELD: FIELDS.indexOf("response") + 1,
+    MAINTENANCE_FIELD: FIELDS.indexOf("maintenance") + 1,
   });
 }

@@ -173,6 +173,23 @@ export interface TaskAccess {
   /** Answers one request for the files of this node's volumes. */
   serveFiles(connection: Duplex): void;
   usage(): Promise<MeasuredUsage>;
+  readonly volumes: VolumeAccess;
+}
+
+/** A named volume of one Engine. */
+export interface NamedVolume {
+  readonly name: string;
+  /** The stack in its label, or empty. */
+  readonly stack: string;
+  /** It mounts a directory, a share or a disk, whose files outlive the volume. */
+  readonly hasDevice: boolean;
+}
+
+/** A node's named volumes, as managers may reach them. */
+export interface VolumeAccess {
+  namedVolumes(): Promise<readonly NamedVolume[]>;
+  /** Also removes the ended tasks' containers that have it. Throws if any other container has it. Succeeds if it is gone. */
+  deleteVolume(name: string): Promise<void>;
 }
 
 /** The data that nodes need to encrypt the traffic between them. */

@@ -14,6 +14,10 @@ import { SSHD } from "../../support/lab-laptop.ts";
 import { unharmed } from "../../support/load.ts";
 import { prepareCIKey } from "../../support/manual/ci-key.ts";
 import { Guide, type GuideOptions } from "../../support/manual/guide.ts";
+import {
+  followMaintenance,
+  maintainComposeProject,
+} from "../../support/manual/maintenance-page.ts";
 import { startIssuer } from "../../support/pebble.ts";
 import { NO_RESTIC, startRepository } from "../../support/snapshots.ts";
 import { Swarm, weft } from "../../support/swarm.ts";
@@ -98,10 +102,14 @@ describe("the manual", { skip }, () => {
   });
 
   it("shows the README's deploy and published port", async () => {
-    await new Guide("../README.md", swarm.lab, { env: withIssuer.env ?? {} }).finish();
-    await swarm.remove("hello_web");
+    const readme = new Guide("../README.md", swarm.lab, { env: withIssuer.env ?? {} });
+    await readme.finish();
+    await maintainComposeProject(swarm, { directory: readme.directory });
     await swarm.remove("my-app");
   });
+
+  it("maintains, copies and removes a stack", () =>
+    followMaintenance(swarm, { directory, env: withIssuer.env ?? {} }));
 
   it("publishes and restricts ports", () =>
     new Guide("guides/routing-mesh.md", swarm.lab).finish());

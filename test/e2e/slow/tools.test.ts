@@ -6,7 +6,7 @@ import { after, before, describe, it } from "node:test";
 import { API_SOCKET, DISCOVERY_SOCKET } from "../../../src/base/net/engine-socket.ts";
 import { commandLine } from "../../../src/base/text/shell-command.ts";
 import { REPOSITORY } from "../../../src/lab/directories.ts";
-import { COMPOSE } from "../../../src/lab/docker-clis.ts";
+import { COMPOSE, DEBIAN_CLI } from "../../../src/lab/docker-clis.ts";
 import type { Host } from "../../../src/lab/host.ts";
 import { Lab } from "../../../src/lab/lab.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
@@ -84,6 +84,23 @@ describe("Swarm's tools", { skip: skip ?? false }, () => {
     await until(async () => (await page()).startsWith("task next"), { what: "the next task" });
   });
 
+  it("Docker's CLI lists the same services at both sockets, also beside a job", async () => {
+    await swarm.docker(
+      "service",
+      "create",
+      "--detach",
+      "--name=job",
+      "--mode=replicated-job",
+      "--constraint=node.id==none",
+      "--no-resolve-image",
+      "busybox",
+    );
+    const list = (socket: string) =>
+      n1.execOk([DEBIAN_CLI, "-H", `unix://${socket}`, "service", "ls"]);
+    assert.equal(await list(DISCOVERY_SOCKET), await list(API_SOCKET));
+    await swarm.remove("job");
+  });
+
   it("Prometheus finds the same targets and labels at both sockets", async () => {
     const roles = ["services", "tasks", "nodes"];
     const jobs = [API_SOCKET, DISCOVERY_SOCKET].flatMap((path) =>
@@ -128,13 +145,28 @@ describe("Swarm's tools", { skip: skip ?? false }, () => {
     return await laptop.exec(commandLine("ssh", "-i", CI_KEY, "ci@n1", ...words), { stdin });
   };
 
-  it("the key for CI sets an image, and the log has its login", async () => {
+  it("the key for CI makes a release, to which a rollback returns, and the log has its login", async () => {
     const guide = new Guide("guides/updates.md#deploy-from-ci", swarm.lab);
     await prepareCIKey(guide, swarm.lab);
     await guide.finish();
-    assert.match(n1.daemonLog(), /login=ci .* object="service web" fields=.*containerSpec\.image/);
-    assert.equal((await ssh(["deploy missing"])).code, 1);
-    assert.match(await swarm.docker("service", "ls"), /example\/web:1\.4/);
+    assert.match(n1.daemonLog(), /login=ci .* object="stack blog release 2" fields=blog_web/);
+    for (const image of ["example/web:missing", "nginx"])
+      assert.equal((await ssh(["deploy", image])).code, 1, image);
+    assert.match((await ssh(["rollback"])).stdout, /back to release 1.*^Release 3$/ms);
+    assert.match(await swarm.docker("service", "ls"), /example\/web:1\.3/);
+  });
+
+  it("the key for CI reads only its own stack", async () => {
+    for (const command of ["why", "stats", "weft logs blog -n 1", "why web"]) {
+      const { code, stdout, stderr } = await ssh([command]);
+      assert.equal(code, 0, stderr);
+      assert.doesNotMatch(stdout, /(?<!blog_)web/);
+    }
+    const id = await swarm.docker("service", "inspect", "--format={{.ID}}", "web");
+    for (const command of [`logs ${id}`, "why n2", `stats ${id.slice(0, 4)}`]) {
+      const { code, stdout } = await ssh([command]);
+      assert.deepEqual([code, stdout], [2, ""], command);
+    }
   });
 
   it("the key for CI can do nothing else", async () => {
@@ -143,11 +175,10 @@ describe("Swarm's tools", { skip: skip ?? false }, () => {
     for (const command of [
       "",
       "id",
-      "deploy 1.4; id",
+      "deploy example/web:1.4; id",
       "deploy $(id)",
-      "deploy 1.4\nid",
-      "deploy 1.4 --user=0",
-      "deploy 5000/other",
+      "why --host unix:///var/run/docker.sock",
+      "rm blog",
       "docker system dial-stdio",
     ]) {
       const { code, stdout } = await ssh([command], "id\n");
@@ -157,6 +188,9 @@ describe("Swarm's tools", { skip: skip ?? false }, () => {
     assert.match((await ssh(["-tt"])).stderr, /PTY allocation request failed/);
     assert.match((await ssh(["-W", "127.0.0.1:22"])).stderr, /administratively prohibited/);
     assert.equal(await pingThroughSSH(await LabLaptop.of(swarm.lab), CI_KEY), "");
+    await n1.execOk(["sed", "-i", "s/gate deploy/gate read/", "/var/lib/ci/.ssh/authorized_keys"]);
+    for (const command of ["rollback", "deploy example/web:1.4"])
+      assert.equal((await ssh([command])).code, 2, command);
     assert.equal(requests(), count);
   });
 

@@ -8,7 +8,6 @@ import type { Host } from "../../../src/lab/host.ts";
 import { Lab } from "../../../src/lab/lab.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
-import { removalCommandOf } from "../../../src/shared/cluster/volumes/local-volumes.ts";
 import { Guide } from "../../support/manual/guide.ts";
 import { Swarm, weft } from "../../support/swarm.ts";
 import { allRowsKept, writtenDatabase } from "../../support/written-database.ts";
@@ -123,7 +122,10 @@ describe("weft volume move", { skip: (await labUnavailable()) ?? false }, () => 
     await move(0, "files", "n1");
     assert.equal(await inFiles(n1, LISTING), original);
     await withoutLeftovers();
-    for (const host of swarm.hosts) await host.execOk(["sh", "-c", removalCommandOf("files")]);
+    for (const { name } of [n1, n2]) {
+      const { code, stderr } = await weft(n1, "volume", "rm", "--yes", "files", name);
+      assert.equal(code, 0, stderr);
+    }
   });
 
   it("loses no committed row of PostgreSQL, after a killed command and in the guide's move", async () => {

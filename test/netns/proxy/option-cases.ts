@@ -86,6 +86,28 @@ export function optionCases(root?: string): void {
       );
   });
 
+  it("answers with a maintenance page, whose text stays text, also without a task", async () => {
+    using task = await mirror();
+    const maintenance = `<b>Zurück</b> %[src] $HOME; "a" \\n | #\n${"é".repeat(900)}`;
+    const options = { maintenance, responseHeaders: [{ name: "X-A", value: "x".repeat(7_900) }] };
+    await host.apply([
+      route("a", [], { servers: task.servers, options }),
+      route("b", [], { awaited: true, options: { maintenance } }),
+      route("c", [], { servers: task.servers }),
+    ]);
+    for (const url of ["http://a.test/x", "https://a.test/", "http://b.test/"]) {
+      const response = await respond(url);
+      assert.deepEqual(
+        [response.statusCode, response.headers["content-type"], String(await buffer(response))],
+        [503, "text/plain; charset=utf-8", `${maintenance}\n`],
+      );
+    }
+    const session = http2Session("a.test");
+    assert.equal(await askHTTP2(session, { ":authority": "a.test", ":method": "HEAD" }), "503");
+    session.destroy();
+    assert.equal((await respond("http://c.test/")).resume().statusCode, 200);
+  });
+
   it("sets and removes headers, whose values stay text", async () => {
     using task = await mirror();
     const value = "%[src] \\n $HOME; 'a' \"b\" | # <<";

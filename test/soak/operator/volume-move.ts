@@ -1,7 +1,6 @@
 /** `weft volume move` of the database's volume. The checks then look for each committed row. */
 import assert from "node:assert/strict";
 import { until } from "../../../src/lab/until.ts";
-import { removalCommandOf } from "../../../src/shared/cluster/volumes/local-volumes.ts";
 import { Swarm } from "../../support/swarm.ts";
 import type { Life } from "../life.ts";
 import type { Operation } from "../operations.ts";
@@ -26,7 +25,9 @@ export function moveVolume(life: Life, keepsOldCopy: boolean): Operation {
       await manager.execOk([program, "volume", "move", VOLUME, target.name], WAIT);
       assert.equal((await home()).name, target.name);
       if (keepsOldCopy) return;
-      await until(() => source.execOk(["sh", "-c", removalCommandOf(VOLUME)]), {
+      // The manager may have the previous release, which lacks `weft volume rm`.
+      const removal = `docker ps -aqf volume=${VOLUME} | xargs -r docker rm && docker volume rm ${VOLUME}`;
+      await until(() => source.execOk(["sh", "-c", removal]), {
         what: "the old copy's removal",
       });
     },

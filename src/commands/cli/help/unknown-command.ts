@@ -17,7 +17,7 @@ const DOCKER_COMMANDS: Readonly<Record<string, readonly string[]>> = {
     ..."ps exec inspect info events cp top".split(" "),
   ],
   "swarm ": ["init", "join", "join-token", "leave", "unlock"],
-  "service ": ["create", "ls", "scale", "update", "rm"],
+  "service ": ["create", "ls", "scale", "update"],
 };
 
 /** `words`: those after the unknown one. */

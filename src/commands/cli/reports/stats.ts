@@ -20,17 +20,17 @@ const OPTIONS = {
   by: {
     kind: "string",
     value: GROUPINGS.join("|"),
-    help: "what a line of the table stands for; a task if a service is named, otherwise a service",
+    help: "what a line of the table stands for; a task if a stack or service is named, otherwise a service",
   },
 } as const satisfies OptionTable;
 
 export const statsCommand: Command = {
   summary: "Show the CPU, memory and restarts of services, tasks or nodes",
-  operands: "[SERVICE]",
+  operands: "[STACK|SERVICE]",
   actions: { "--format json": { options: allBut(OPTIONS, "by") } },
   description: [
     "Asks every node to measure its running tasks for half a second. As in docker stats, 100% is one core, and memory is without the inactive page cache. A node's figures are those of its tasks. Works on every member.",
-    "With a service's name or ID it counts only the tasks of that service. The JSON has services, tasks and nodes.",
+    "With a stack or a service it counts only their tasks. The JSON has services, tasks and nodes.",
   ],
   options: OPTIONS,
   examples: [
@@ -42,7 +42,7 @@ export const statsCommand: Command = {
   async run(words) {
     const { operands, flags } = splitWords(OPTIONS, words);
     const [service, extra] = operands;
-    if (extra !== undefined) throw new UsageError("weft stats takes one service at most");
+    if (extra !== undefined) throw new UsageError("weft stats takes one stack or service at most");
     const options = readOptions(OPTIONS, { words: flags, env: process.env });
     const format = choiceOf("format", TABLE_FORMATS, options.format);
     const by = choiceOf(

@@ -20,6 +20,7 @@ import {
   splitWords,
 } from "../options/options.ts";
 import { UsageError } from "../usage-error.ts";
+import { runDeletion, YES_OPTION } from "./volume-deletion.ts";
 import { runMove } from "./volume-move.ts";
 import { describePolicy, describeVolumes } from "./volume-table.ts";
 
@@ -33,19 +34,21 @@ const OPTIONS = {
     help: "move: an image with rsync and socat, instead of this host's programs",
   },
   force: { kind: "boolean", help: "return: accept the stale copy that a move has left" },
+  yes: { ...YES_OPTION, help: "rm: delete without a question" },
 } as const satisfies OptionTable;
 
 const refuses = ["from", "image", "force"];
 
 export const volumeCommand: Command = {
-  summary: "List the local volumes of all nodes, or move them",
-  operands: "[ls | policy [stay|leave] | (move|return|forget) VOLUME NODE]",
+  summary: "List the local volumes of all nodes, or move or delete them",
+  operands: "[ls | policy [stay|leave] | (move|return|forget|rm) VOLUME NODE]",
   actions: {
     ls: { options: ["host", "format"], refuses, isDefault: true },
     policy: { options: ["host", "format"], refuses },
     move: { options: ["host", "from", "image"], refuses },
     return: { options: ["host", "format", "force"], refuses },
     forget: { options: ["host", "format"], refuses },
+    rm: { options: ["host", "yes"], refuses },
   },
   description: [
     "Lists each node's named local volumes and written bind mounts, with the tasks that use them and the replicas that have their data there. Run it on a manager.",
@@ -53,6 +56,7 @@ export const volumeCommand: Command = {
     "'weft volume move VOLUME NODE' copies the data while its tasks run, stops them for a last copy, and starts them on that node. 'weft volume move --from NODE [TARGET]' moves all volumes that tasks follow there. The old copies stay. It copies no bind mount, and fails if one has data.",
     "'weft volume return VOLUME NODE' continues with that node's copy, and restarts its tasks there. Other replicas stay.",
     "'weft volume forget VOLUME NODE' gives up that node's copy as a replica's data, and ends the warning about it. It deletes no file. A task that waits for that copy then starts without it. For a bind mount, VOLUME is its path on the node.",
+    "'weft volume rm VOLUME NODE' deletes that node's copy, and the logs of the ended tasks that have mounted it. It refuses a bind mount, an external volume, and a copy that a service needs.",
   ],
   options: OPTIONS,
   examples: [
@@ -69,6 +73,7 @@ export const volumeCommand: Command = {
     const format = choiceOf("format", TABLE_FORMATS, options.format);
     const [verb = "ls", ...rest] = operands;
     if (verb === "move") return await runMove(rest, options);
+    if (verb === "rm") return await runDeletion(rest, options);
     const print = <T>(answer: T, describe: (answer: T) => readonly string[]) => {
       const text =
         format === "json" ? JSON.stringify(answer, undefined, 2) : describe(answer).join("\n");
@@ -82,7 +87,7 @@ export const volumeCommand: Command = {
     } else if (verb !== "ls" || rest.length > 0) {
       const docker = dockerLine("volume", operands);
       throw new UsageError(
-        `expected 'ls', 'policy', 'move VOLUME NODE', 'return VOLUME NODE' or 'forget VOLUME NODE'. Docker's CLI does the rest:\n  ${docker}`,
+        `expected 'ls', 'policy', 'move VOLUME NODE', 'return VOLUME NODE', 'forget VOLUME NODE' or 'rm VOLUME NODE'. Docker's CLI does the rest:\n  ${docker}`,
       );
     }
     return print(

@@ -3,7 +3,9 @@
 import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
 import type { MetricFamily } from "../../../base/metrics/metrics.ts";
+import type { Notifier } from "../../../manager/alerts/notifier.ts";
 import type { RootChange, RotationPlan } from "../../../manager/ca/root-rotation.ts";
+import type { VolumeRequests } from "../../../manager/dispatcher/volume-requests.ts";
 import type { OneOffs } from "../../../manager/one-offs/one-offs.ts";
 import type { Snapshots } from "../../../manager/snapshots/snapshots.ts";
 import type { Store } from "../../../manager/store/store.ts";
@@ -11,6 +13,7 @@ import type { ManagerWarning } from "../../../shared/cluster/nodes/manager-warni
 import type {
   ClusterSpec,
   Network,
+  Node,
   NodeAvailability,
   NodeRole,
   PortConfig,
@@ -137,6 +140,7 @@ export interface ManagerBackend {
   readonly oneOffs: () => OneOffs;
   /** The leader's way to the repository of `weft snapshot`, and to the nodes' files. */
   readonly snapshots: () => Pick<Snapshots, "jobFor">;
+  readonly notifier: () => Pick<Notifier, "failureOf">;
   /** Rejects if this host has no plugin of this name that provides secrets. */
   checkSecretDriver(name: string): Promise<void>;
   /** Networks that this host has routes to at the moment. */
@@ -145,6 +149,10 @@ export interface ManagerBackend {
   surveyMesh(what?: KernelQuestion): Promise<MeshSurvey>;
   /** Asks the nodes for the CPU and memory of their tasks. Nodes without a session are missing. */
   surveyUsage(): Promise<ReadonlyMap<string, NodeUsage>>;
+  /** Waits for the nodes to apply the routes of these services. Resolves with the nodes that have not. */
+  awaitRoutes(serviceIDs: readonly string[]): Promise<readonly Node[]>;
+  /** Asks single nodes about their volumes. */
+  readonly nodeVolumes: () => Pick<VolumeRequests, "list" | "delete">;
   /** The connections to the tasks' nodes. Absent on a manager that does not lead. */
   readonly relays?: { reach(taskID: string): Duplex } | undefined;
   /** Asks a node what its kernel does with a packet. */

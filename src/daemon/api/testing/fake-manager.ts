@@ -7,7 +7,7 @@ import { findNetwork } from "../../../manager/store/queries/finders.ts";
 import type { Store } from "../../../manager/store/store.ts";
 import { createMemoryStore } from "../../../manager/store/testing/memory-store.ts";
 import { NotLeaderError } from "../../../shared/cluster/not-leader.ts";
-import type { Network, PortConfig, Task } from "../../../shared/cluster/objects.ts";
+import type { Network, Node, PortConfig, Task } from "../../../shared/cluster/objects.ts";
 import { logErrorLine } from "../../../shared/cluster/stored-texts.ts";
 import { makeCluster, makeNetwork, makeNode } from "../../../shared/cluster/testing/factories.ts";
 import type { GossipReport } from "../../../shared/mesh/gossip-report.ts";
@@ -119,6 +119,13 @@ export class FakeBackend implements NodeBackend {
     });
   }
 
+  /** The nodes that confirm no routes. */
+  lateNodes: readonly Node[] = [];
+  nodeVolumes: ReturnType<ManagerBackend["nodeVolumes"]> = {
+    list: async () => [],
+    delete: ({ id }, volume) => this.#record(`delete ${volume} on ${id}`),
+  };
+
   status(): LocalNodeStatus {
     return { outside: OUTSIDE, worker: WORKER, manager: MANAGER }[this.part];
   }
@@ -155,7 +162,10 @@ export class FakeBackend implements NodeBackend {
       snapshots: () => {
         throw new NotImplementedError("this fake has no repository");
       },
+      notifier: () => ({ failureOf: () => undefined }),
       hostRoutes: () => [],
+      awaitRoutes: async () => this.lateNodes,
+      nodeVolumes: () => this.nodeVolumes,
       surveyUsage: async () => new Map(),
       surveyMesh: async () => ({ mesh: this.mesh, kernels: new Map() }),
       traceOn: async (nodeID, packet) => this.traces(nodeID, packet),

@@ -6,12 +6,12 @@ import {
   nodeStateOf,
   presenceOf,
 } from "../../../shared/cluster/nodes/node-state.ts";
-import type { VolumeMove } from "../../../shared/cluster/objects.ts";
 import {
   isTaskStateAtLeast,
   type Node,
   type Service,
   type Task,
+  type VolumeMove,
   type VolumePlace,
 } from "../../../shared/cluster/objects.ts";
 import { isTaskError } from "../../../shared/cluster/stored-texts.ts";
@@ -187,7 +187,7 @@ export function closedCopyFix(
     state === "stale"
       ? ` To continue with the data from before the move, run ${command("weft", "volume", "return", "--force", volume, node)}.`
       : "";
-  return `'weft volume ls' shows the node with the data. Let that node take the task, or run ${command("weft", "volume", "move", volume, node)}.${old} To continue with an empty volume, run '${removalCommandOf(volume)}' on ${node}.`;
+  return `'weft volume ls' shows the node with the data. Let that node take the task, or run ${command("weft", "volume", "move", volume, node)}.${old} To continue with an empty volume, run '${removalCommandOf(volume, node)}'.`;
 }
 
 function awaitingMove(task: Task, move: VolumeMove): TaskCause | undefined {
@@ -352,7 +352,7 @@ function wayTogether(
   const here = nodeName(node);
   const [from, to] = [referenceTo(snapshot, place), referenceTo(snapshot, locationOf(node))];
   const move = command("weft", "volume", "move", "--from", from, volume, to);
-  return `The task also needs volume ${other.name} on ${here}. To bring both to one node, scale ${task.serviceAnnotations.name} to 0. Delete the copy that no task has written with '${removalCommandOf(volume)}' on ${here}. Then run ${move}, and scale up again.`;
+  return `The task also needs volume ${other.name} on ${here}. To bring both to one node, scale ${task.serviceAnnotations.name} to 0. Delete the copy that no task has written with '${removalCommandOf(volume, to)}'. Then run ${move}, and scale up again.`;
 }
 
 /** `isProvided`: a user has put files into the task's copy, and they may be complete. */

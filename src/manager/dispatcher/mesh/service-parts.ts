@@ -6,7 +6,7 @@ import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import { publishedPorts } from "../../../shared/cluster/networks/predefined-networks.ts";
 import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
 import { type Node, type Service, type Task } from "../../../shared/cluster/objects.ts";
-import { httpRoutesOf, portsTakenFromProxy } from "../../../shared/cluster/routes/http-labels.ts";
+import { portsTakenFromProxy } from "../../../shared/cluster/routes/http-labels.ts";
 import {
   haveSameTargets,
   type RouteTargets,
@@ -22,6 +22,7 @@ import {
   type MeshEndpoint,
   type MeshService,
 } from "../../../shared/mesh/mesh.ts";
+import { servedRoutesOf } from "../../store/queries/maintenance.ts";
 import { serviceNetworks } from "../../store/queries/service-networks.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { attachmentsOfNetwork } from "../attachment-index.ts";
@@ -54,7 +55,7 @@ export function serviceParts(
   const common = { serviceID, serviceName, ...interruptionOf(tasks), ...balanced };
   const routed = routedPorts(snapshot, service, tasks);
   const published = publishedTasks(snapshot, tasks, labels, facts);
-  const routes = service ? httpRoutesOf(service.spec) : [];
+  const routes = service ? servedRoutesOf(snapshot, service.spec) : [];
   const targets = targetsOfRoutes(routes);
   const versions = versionsOf(routes.length > 0 ? tasks : []);
   const keptFromProxy = service && hostPortsOfProxy(service);

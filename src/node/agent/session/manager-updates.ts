@@ -31,6 +31,7 @@ import { decodeNetwork } from "../../../shared/protocol/wire/objects.ts";
 import { decodeTunnelKeys } from "../../../shared/protocol/wire/tunnel-keys.ts";
 import { encodeUsage } from "../../../shared/protocol/wire/usage.ts";
 import type { ManagerConnection } from "./manager-connection.ts";
+import { answerAboutVolumes } from "./volume-answers.ts";
 
 /** AgentSession handles the frames about the session itself. */
 type ManagerUpdate = Extract<
@@ -47,7 +48,7 @@ type ManagerUpdate = Extract<
           | "askTrace"
           | "askUsage"
         )
-      | "certificates";
+      | ("certificates" | "listVolumes" | "deleteVolume");
   }
 >;
 
@@ -115,6 +116,12 @@ export class ManagerUpdates {
         break;
       case "askUsage":
         void this.#onUsage(connection, kind.value);
+        break;
+      case "listVolumes":
+      case "deleteVolume":
+        void answerAboutVolumes(this.#components, kind).then((value) =>
+          connection.send({ case: "volumesAnswer", value }),
+        );
         break;
       case "role":
         handler.onRole(decodeRole(kind.value.role));

@@ -74,6 +74,7 @@ import { PlaceholderNetworks } from "./placeholder-networks.ts";
 import { legacyPluginNames, PLUGIN_DIRECTORIES, type PluginDirectories } from "./plugin-address.ts";
 import { readPluginRecords } from "./plugin-records.ts";
 import { ProjectMounts } from "./project-mounts.ts";
+import { endedUsersOf, namedVolumes } from "./volume-removal.ts";
 
 /** The Engine's refusal to start a container whose network was pruned. */
 const NETWORK_LOST = /\bnetwork \S+ not found/;
@@ -218,6 +219,17 @@ export class DockerEngine implements Engine {
 
   inspectVolume(name: string): Promise<EngineVolume | undefined> {
     return inspectVolume(this.#client, name);
+  }
+
+  namedVolumes(): ReturnType<Engine["namedVolumes"]> {
+    return namedVolumes(this.#client);
+  }
+
+  async deleteVolume(name: string): Promise<void> {
+    for (const containerID of await endedUsersOf(this.#client, name))
+      await this.remove(containerID);
+    const path = `/volumes/${encodeURIComponent(name)}`;
+    await this.#client.call("DELETE", path, { harmless: [404], ownConnection: true });
   }
 
   disks(): Promise<readonly DiskSpace[]> {

@@ -144,6 +144,18 @@ export class FakeEngine implements Engine {
     return paths.map((path) => this.directories.look(path));
   }
 
+  async namedVolumes(): ReturnType<Engine["namedVolumes"]> {
+    return Array.from(this.#volumes, ([name, { files }]) => ({
+      name,
+      stack: "",
+      hasDevice: files.isBound,
+    }));
+  }
+
+  async deleteVolume(name: string): Promise<void> {
+    this.removeVolume(name);
+  }
+
   async volumeDisk(): Promise<string> {
     this.#check();
     return `disk-${this.#disk}`;

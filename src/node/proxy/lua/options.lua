@@ -1,6 +1,6 @@
 -- Removes a route's prefix, and sets its headers. HAProxy's own rules cannot take a header's name from a map.
 -- ../option-rules.ts sets the constants.
--- luacheck: read globals REQUEST_FIELD RESPONSE_FIELD
+-- luacheck: read globals REQUEST_FIELD RESPONSE_FIELD MAINTENANCE_FIELD
 
 local function field(txn, at)
   return txn.sc:b64dec(core.tokenize(txn:get_var("txn.options"), "|")[at])
@@ -33,4 +33,14 @@ end)
 
 core.register_action("change-response", { "http-res" }, function(txn)
   change_headers(txn.http, field(txn, RESPONSE_FIELD), txn.http.res_del_header, txn.http.res_add_header)
+end)
+
+-- The page of `weft maintenance`. HAProxy's own rule would send each line break as %0A.
+core.register_action("show-page", { "http-req" }, function(txn)
+  local headers = {
+    ["content-type"] = { "text/plain; charset=utf-8" },
+    ["x-content-type-options"] = { "nosniff" },
+    ["cache-control"] = { "no-store" },
+  }
+  txn:done({ status = 503, headers = headers, body = field(txn, MAINTENANCE_FIELD) })
 end)

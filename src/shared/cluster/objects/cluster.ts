@@ -170,6 +170,8 @@ export interface Cluster extends ObjectMeta {
   /** UDP port of the VXLAN tunnel, by default 4789. */
   readonly dataPathPort: number;
   readonly proxy?: ProxySettings;
+  /** The stacks whose host names answer with a page. It is no part of a spec, so no deploy or rollback changes it. */
+  readonly maintenance?: readonly { readonly stack: string; readonly message: string }[];
   /** Set by `weft encryption on`. */
   readonly encryptsNewNetworks?: true;
   /** The keys of encrypted networks. Absent until there is such a network. Written by the dispatcher. */

@@ -62,6 +62,8 @@ export interface RouteOptions {
   /** The value of `Strict-Transport-Security`. */
   readonly hsts?: string;
   readonly compress?: true;
+  /** The text of the page of `weft maintenance`, which answers all requests. No label sets it. */
+  readonly maintenance?: string;
 }
 
 /** A damaged service may lack its spec or its labels. */

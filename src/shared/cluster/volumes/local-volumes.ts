@@ -142,9 +142,8 @@ export function bindsAgainOn(node: Node, task: Task, name: string): boolean {
   return boundDeviceOf(mount?.volumeOptions?.driverConfig?.options) !== undefined;
 }
 
-/** Containers of ended tasks keep a volume from being removed. The command fails while one runs. */
-export function removalCommandOf(volume: string): string {
-  return `${commandLine("docker", "ps", "-aqf", `volume=${volume}`)} | xargs -r docker rm && ${commandLine("docker", "volume", "rm", volume)}`;
+export function removalCommandOf(volume: string, node: string): string {
+  return commandLine("weft", "volume", "rm", volume, node);
 }
 
 /**

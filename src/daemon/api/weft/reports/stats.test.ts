@@ -60,7 +60,7 @@ test("running tasks are summed, and a node's report counts only for its own task
 });
 
 test("with a service only its tasks count", () => {
-  const { Services, Tasks } = statsOf(store.view(), usage, "db");
+  const { Services, Tasks } = statsOf(store.view(), usage, ["db"]);
   assert.deepEqual(
     [...Services, ...Tasks].map(({ ID }) => ID),
     ["db", "d1"],

@@ -12,13 +12,14 @@ import { mustStop, type NodeUsage } from "../../../../shared/protocol/assignment
 import type { Answer, ApiCall } from "../../request/call.ts";
 import { requireLeaderForMember } from "../../request/manager.ts";
 import type { NodeStats, StatsAnswer, TaskStats, Usage } from "./stats-answer.ts";
+import { standsFor } from "./why-scope.ts";
 
 const NANO_CPUS = 1e9;
 
 export async function getStats({ context, query }: ApiCall): Promise<Answer> {
   const manager = requireLeaderForMember(context);
   const reference = query.get("service");
-  const only = reference === null ? undefined : findService(manager.store.view(), reference).id;
+  const only = reference === null ? undefined : serviceIDsOf(manager.store.view(), reference);
   const usage = await manager.surveyUsage();
   return {
     status: 200,
@@ -26,13 +27,19 @@ export async function getStats({ context, query }: ApiCall): Promise<Answer> {
   };
 }
 
-/** With `serviceID`, only the tasks of that service count. */
+/** A name stands for a stack and for a service, as in `weft why`. */
+function serviceIDsOf(snapshot: Snapshot, reference: string): readonly string[] {
+  const named = snapshot.list("service").filter((service) => standsFor(reference, service));
+  return (named.length > 0 ? named : [findService(snapshot, reference)]).map(({ id }) => id);
+}
+
+/** With `serviceIDs`, only the tasks of these services count. */
 export function statsOf(
   snapshot: Snapshot,
   usage: ReadonlyMap<string, NodeUsage>,
-  serviceID?: string,
+  serviceIDs?: readonly string[],
 ): Omit<StatsAnswer, "At"> {
-  const isWanted = (id: string) => serviceID === undefined || id === serviceID;
+  const isWanted = (id: string) => serviceIDs?.includes(id) ?? true;
   const nodes = snapshot.list("node");
   const tasks = nodes
     .flatMap(({ id }) => tasksOn(snapshot, id, usage.get(id)))

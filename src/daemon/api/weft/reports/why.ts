@@ -10,6 +10,7 @@ import {
   replacementRemarks,
   silenceRemarks,
 } from "../../../../manager/causes/nodes/silence-remarks.ts";
+import { maintenanceRemarks } from "../../../../manager/causes/routes/maintenance-remarks.ts";
 import { scalingLines } from "../../../../manager/causes/services/scale-causes.ts";
 import { rollbackOf } from "../../../../manager/causes/services/update-causes.ts";
 import { snapshotCauses } from "../../../../manager/causes/snapshot-causes.ts";
@@ -18,6 +19,7 @@ import { subnetRemarks } from "../../../../manager/causes/traffic/subnet-causes.
 import { namesOf, nodeName, slotName, someOf } from "../../../../manager/causes/words.ts";
 import type { Snapshot } from "../../../../manager/store/store.ts";
 import { isTerminal, type Node } from "../../../../shared/cluster/objects.ts";
+import type { LocalNodeStatus } from "../../request/backend.ts";
 import type { Answer, ApiCall } from "../../request/call.ts";
 import { requireManager } from "../../request/manager.ts";
 import { encodeCause } from "./cause-answer.ts";
@@ -26,11 +28,24 @@ import { scopeOf } from "./why-scope.ts";
 
 export function getWhy({ context, query }: ApiCall): Answer {
   const snapshot = requireManager(context).store.view();
+  const body = whyOf(snapshot, query, context.backend.status(), context.clock.now());
+  return { status: 200, body };
+}
+
+/** The facts that only the answering manager knows about itself. */
+export type OwnStatus = Pick<LocalNodeStatus, "nodeID" | "warnings" | "outdated" | "diskProblem">;
+
+/** The answer to a query. `weft notify` posts the problems of the empty one. */
+export function whyOf(
+  snapshot: Snapshot,
+  query: URLSearchParams,
+  status: OwnStatus,
+  nowMs: number,
+): WhyAnswer {
   const { services, nodes, isCluster } = scopeOf(snapshot, query);
-  const nowMs = context.clock.now();
   const diagnose = diagnoser(snapshot, nowMs);
   const encode = (cause: Cause) => whyCause(cause, snapshot);
-  const { nodeID, warnings = [], outdated, diskProblem } = context.backend.status();
+  const { nodeID, warnings = [], outdated, diskProblem } = status;
   // Every command prints the warning about an outdated state.
   const own = warnings.filter(({ problem }) => problem !== outdated?.warning.problem);
   if (diskProblem) own.push({ problem: diskProblem, fix: "" });
@@ -42,7 +57,7 @@ export function getWhy({ context, query }: ApiCall): Answer {
   ];
   const exposure = isCluster ? exposureOf(snapshot) : undefined;
   const tasksOfNodes = nodes.flatMap(({ id }) => snapshot.tasksOfNode(id));
-  const body: WhyAnswer = {
+  return {
     Services: services
       .map((service) => {
         const { condition, summary, restarts, causes, remarks, advice, waits } = diagnose(service);
@@ -73,6 +88,7 @@ export function getWhy({ context, query }: ApiCall): Answer {
       .sort((a, b) => a.Hostname.localeCompare(b.Hostname)),
     ...present({
       Remarks: [
+        ...maintenanceRemarks(snapshot, isCluster ? undefined : services),
         ...silenceRemarks(nodes, nowMs),
         ...replacementRemarks(tasksOfNodes, nowMs).map(({ problem }) => problem),
         ...subnetRemarks(nodes),
@@ -82,7 +98,6 @@ export function getWhy({ context, query }: ApiCall): Answer {
     }),
     Outdated: outdated !== undefined,
   };
-  return { status: 200, body };
 }
 
 function whyCause(cause: Cause, snapshot: Snapshot): WhyCause {
