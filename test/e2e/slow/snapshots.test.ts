@@ -20,12 +20,12 @@ import { allRowsKept, writtenDatabase } from "../../support/written-database.ts"
 
 const [PASSWORD, LOGIN] = ["Zq8-repository-Kx3", "Vw5-login-Jy7"];
 /** The file is larger than the buffers between a node and restic. */
-const FILL = `mkdir /srv/files; cd /srv/files; head -c 24M /dev/urandom > large; truncate -s 1G sparse
+const FILL = `mkdir /var/lib/files; cd /var/lib/files; head -c 24M /dev/urandom > large; truncate -s 1G sparse
 mkdir -m 2770 shared; echo a > 'shared/a b'; ln 'shared/a b' hard; ln -s /etc/passwd soft; mkfifo pipe
 chown -R 1234:5678 shared .; chmod 750 .; setfacl -m u:33:r large; setfattr -n user.note -v kept large`;
-const DESCRIBE = `cd /srv/files; find . -printf '%p %y %m %U:%G %n %T@ %l\\n' | sort
+const DESCRIBE = `cd /var/lib/files; find . -printf '%p %y %m %U:%G %n %T@ %l\\n' | sort
 md5sum large hard; getfacl -n large; getfattr -d large; du -k sparse`;
-const COPY_OF_FILES = "tar*--file=- --directory=/srv/files*";
+const COPY_OF_FILES = "tar*--file=- --directory=/var/lib/files*";
 
 const skip = (await labUnavailable()) ?? NO_RESTIC ?? false;
 
@@ -49,7 +49,7 @@ describe("snapshots", { skip }, () => {
     server = await startRepository(swarm.client());
     await onWorker(FILL);
     files = await onWorker(DESCRIBE);
-    const options = ["--mount", "type=bind,src=/srv/files,dst=/files", "--stop-signal", "KILL"];
+    const options = ["--mount", "type=bind,src=/var/lib/files,dst=/files", "--stop-signal", "KILL"];
     await swarm.create(
       "app",
       "--constraint",
@@ -71,7 +71,7 @@ describe("snapshots", { skip }, () => {
     assert.match(refused.stderr, /connection refused/);
     assert.match((await run("now")).stderr, /run 'weft snapshot enable' first/);
     const output = await succeeded(enable(url));
-    assert.match(output, /^\/srv\/files +n2 +24\.\d MiB +copied in a pause of at most 10 s$/m);
+    assert.match(output, /^\/var\/lib\/files +n2 +24\.\d MiB +copied in a pause of at most 10 s$/m);
     const secrets = await swarm.docker("secret", "ls");
     for (const text of [refused.stderr, output, secrets, swarm.manager.daemonLog()])
       assert.doesNotMatch(text, new RegExp(`${PASSWORD}|${LOGIN}|snapshot~`));
@@ -137,7 +137,7 @@ describe("snapshots", { skip }, () => {
 
   it("a slow copy ends its pause, and is a problem that names the label", async () => {
     const problem =
-      /lacks directory \/srv\/files on n2: .* 10 s[^]*Give app the label weft.snapshot/;
+      /lacks directory \/var\/lib\/files on n2: .* 10 s[^]*Give app the label weft.snapshot/;
     const ended = Promise.withResolvers<void>();
     const now = () => run("now").finally(ended.resolve);
     const { code, stderr } = await whileHeld(
@@ -152,7 +152,7 @@ describe("snapshots", { skip }, () => {
     assert.match((await weft(swarm.manager, "why")).stdout, problem);
     assert.match(
       (await succeeded(run("ls"))).trim().split("\n").at(-1) ?? "",
-      /0 B +\/srv\/files$/,
+      /0 B +\/var\/lib\/files$/,
     );
   });
 
@@ -160,9 +160,9 @@ describe("snapshots", { skip }, () => {
     await swarm.docker("service", "update", "--detach", "--label-add", "weft.snapshot=live", "app");
     const cut = async () => await swarm.host(2).restartDaemon("SIGKILL");
     await succeeded(
-      whileHeld(swarm.manager, "restic backup*filename=%2Fsrv*", () => run("now"), cut),
+      whileHeld(swarm.manager, "restic backup*filename=%2Fvar*", () => run("now"), cut),
     );
-    const file = "/%2Fsrv%2Ffiles@app.1.tar";
+    const file = "/%2Fvar%2Flib%2Ffiles@app.1.tar";
     // The leader's expiry may have the lock.
     const sums =
       await restic(`ids=$(restic --no-lock snapshots --path ${file} --json | grep -oP '"short_id":"\\K\\w+')
@@ -172,7 +172,7 @@ describe("snapshots", { skip }, () => {
   });
 
   it("no task starts on half a restore, and the same command finishes it", async () => {
-    await onWorker("cd /srv/files; rm -r shared; echo later > later; chmod 777 .");
+    await onWorker("cd /var/lib/files; rm -r shared; echo later > later; chmod 777 .");
     const restore = () => run("restore", "app", good, "--yes");
     const failed = await whileHeld(swarm.manager, "restic dump*", restore, async () => {
       await swarm.docker("service", "update", "--detach", "--force", "app");
