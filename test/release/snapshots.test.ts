@@ -58,7 +58,7 @@ describe("four databases", { skip: (await labUnavailable()) ?? NO_RESTIC ?? fals
 
   const run = (...args: readonly string[]) => snapshot(swarm.manager, ...args);
   const exec = (name: string, ...argv: readonly string[]) =>
-    swarm.docker("exec", `bank_${name}`, ...argv);
+    swarm.docker("exec", `bank_${name}.1`, ...argv);
   /** A database may still recover. */
   const step = (name: string, script: string) =>
     until(() => exec(name, `/${name}/${script}`).then((text) => [text]), {
