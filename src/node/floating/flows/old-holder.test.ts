@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
 import { silentLogger } from "../../../base/logger.ts";
 import { FakeClock } from "../../../base/testing/fake-clock.ts";
-import { OldHolder } from "./old-holder.ts";
+import { OldHolder, TURN_MS } from "./old-holder.ts";
 import type { HandoverHere } from "./own-tasks.ts";
 
 const ADDRESS = "192.0.2.50";
@@ -30,14 +30,23 @@ function oldHolder(assign = () => new Promise<void>(() => {})) {
   return { holder, list, pass, guarded };
 }
 
-test("a second node waits for an unfinished handover until that is 4 s old", async () => {
+test("a second node is refused while a slow handover may still go on", async () => {
   const { list, pass, guarded } = oldHolder();
   void list(2);
   await pass(3_000);
-  void list(3);
-  await pass(999);
+  const second = list(3).then(() => "listed", String);
+  await pass(1_000);
   assert.deepEqual(guarded, [2]);
-  await pass(1);
+  assert.match(await second, /another node is taking/);
+  await pass(TURN_MS - 4_000);
+  void list(3);
+  await pass(0);
+  assert.deepEqual(guarded, [2, 3]);
+});
+
+test("a second node follows a handover that has failed at once", async () => {
+  const { list, guarded } = oldHolder(() => Promise.reject(new Error("no memory")));
+  for (const to of [2, 3]) await assert.rejects(list(to), /no memory/);
   assert.deepEqual(guarded, [2, 3]);
 });
 

@@ -1,7 +1,7 @@
 /** The part of a living holder that gives an address up. */
 import { randomInt } from "node:crypto";
 import { type Clock, type Timer, within } from "../../../base/clock.ts";
-import { ForbiddenError } from "../../../base/errors.ts";
+import { ConflictError, ForbiddenError } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
 import {
   listEntries,
@@ -17,7 +17,9 @@ import { GUARD_TCP, MOVE_S } from "./rules.ts";
 /** The address is dropped after this time if the new holder has not asked for the last list. */
 const CLOSE_WAIT_MS = 3_000;
 /** A second successor waits until the first handover ends or reaches this age. The gossip ends its request after 5 s. */
-const TURN_MS = 4_000;
+const WAIT_MS = 4_000;
+/** Other successors are refused until a handover has this age. Its node may have died then. */
+export const TURN_MS = 20_000;
 /** The release ends after this time if the new holder has not finished. */
 const END_WAIT_MS = 10_000;
 /** Neighbours may learn slowly, and a successor may ask late. So the entries outlast both release and handover by this time. */
@@ -37,6 +39,8 @@ interface Begun {
   readonly to: number;
   readonly at: number;
   readonly ticket: number;
+  /** The new holder has the address. */
+  isClosed: boolean;
   readonly closed: PromiseWithResolvers<void>;
   readonly ended: PromiseWithResolvers<void>;
 }
@@ -45,6 +49,8 @@ export class OldHolder {
   readonly #components: OldHolderComponents;
   /** By address. */
   readonly #begun = new Map<string, Begun>();
+  /** The last handover of each address, unless it has ended without a move. It outlasts `end`, because a claim may be slow. */
+  readonly #turns = new Map<string, Pick<Begun, "to" | "at">>();
   readonly #forgetting = new Map<string, Timer>();
 
   constructor(components: OldHolderComponents) {
@@ -63,14 +69,19 @@ export class OldHolder {
     if (earlier !== undefined && earlier.to !== to)
       await within(
         clock,
-        Math.max(0, earlier.at + TURN_MS - clock.monotonic()),
+        Math.max(0, earlier.at + WAIT_MS - clock.monotonic()),
         earlier.ended.promise,
       );
+    const turn = this.#turns.get(address);
+    if (turn !== undefined && turn.to !== to && clock.monotonic() - turn.at < TURN_MS)
+      throw new ConflictError(`another node is taking ${address}`);
+    this.#turns.set(address, { to, at: clock.monotonic() });
     const ticket = randomInt(2 ** 32);
     this.#begun.set(address, {
       to,
       at: clock.monotonic(),
       ticket,
+      isClosed: false,
       closed: Promise.withResolvers(),
       ended: Promise.withResolvers(),
     });
@@ -89,18 +100,20 @@ export class OldHolder {
   /** Accepts no more connections, so this list is complete. */
   async close(here: HandoverHere, ticket: number | undefined): Promise<Answer> {
     const { address } = here.handover;
-    const { closed } = this.#begunWith(address, ticket);
+    const begun = this.#begunWith(address, ticket);
+    begun.isClosed = true;
     try {
       await here.tables.assign(here.handover, "closed", [`tcp timeout ${CLOSED_S}s`]);
       return { flows: await this.#listed(here) };
     } finally {
-      closed.resolve();
+      begun.closed.resolve();
     }
   }
 
   async end({ handover, tables }: HandoverHere, ticket: number | undefined): Promise<void> {
-    const { closed, ended } = this.#begunWith(handover.address, ticket);
+    const { closed, ended, isClosed } = this.#begunWith(handover.address, ticket);
     this.#begun.delete(handover.address);
+    if (!isClosed) this.#turns.delete(handover.address);
     if (this.#forgetting.has(handover.address)) this.#forgetLater(handover.address);
     closed.resolve();
     await tables.clear(handover, "guarded").finally(ended.resolve);
@@ -117,6 +130,7 @@ export class OldHolder {
 
   /** The node takes back an address that no other one has held meanwhile. Returns whether it has released it lately. */
   keepEntries(address: string): boolean {
+    this.#turns.delete(address);
     this.#forgetting.get(address)?.cancel();
     return this.#forgetting.delete(address);
   }
