@@ -185,7 +185,7 @@ describe("a project under Compose and under Weft", {
   });
 
   it("returns the tracked files in a rollback, and shows no other file in a config", async () => {
-    await ends(0, "Weft", "weft rollback shop 1");
+    await ends(0, "Weft", "weft rollback shop 1 --force");
     const files = "ls /html; cat /html/shape /html/state.conf /data/app.db /content/config";
     assert.equal(
       await inside(WEFT, "app", files),
