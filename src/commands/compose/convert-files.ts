@@ -21,6 +21,7 @@ import type { PlacesInit } from "./project-places.ts";
 import type { ReadFiles } from "./read-files.ts";
 import { routeSecretsOf, withUsedSecrets } from "./route-secrets.ts";
 import type { Finding } from "./section.ts";
+import { withoutUntrackedConfigs } from "./untracked-configs.ts";
 
 export interface FilesInit {
   readonly compose: ComposeProgram;
@@ -65,8 +66,8 @@ export async function convertFiles(init: FilesInit): Promise<ConvertedFiles> {
   const explicit = withFileModes(withExplicitCreation(printed, byDefault));
   const used = withUsedSecrets(explicit, await declaredSecrets(printed, init), stackName);
   const directory = options["content-dir"] && resolve(options["content-dir"]);
-  const mounts = init.isRemote ? await findOwnMounts(used, init) : [];
-  const own = await withProjectFiles(used, mounts, {
+  const local = init.isRemote ? await findLocalFiles(used, init) : { project: used, mounts: [] };
+  const own = await withProjectFiles(local.project, local.mounts, {
     stack: stackName,
     directory,
     volumes: (await init.volumesOf?.(stackName)) ?? new Map(),
@@ -103,6 +104,12 @@ async function declaredSecrets(
   if (routeSecretsOf(project).every((name) => name in secrets)) return secrets;
   const all = await readProject(compose, options, input, { flags: ["--all-resources"] });
   return recordOf(all.project["secrets"]);
+}
+
+/** The mounts of this machine's paths, and the project in which they count. */
+async function findLocalFiles(printed: Json, init: FilesInit) {
+  const { project, mounts } = await withoutUntrackedConfigs(printed, init.read.directory);
+  return { project, mounts: [...(await findOwnMounts(printed, init)), ...mounts] };
 }
 
 async function findOwnMounts(

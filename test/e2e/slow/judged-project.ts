@@ -15,6 +15,7 @@ x-server: &server
   init: true
   restart: always
   stop_grace_period: 1s
+x-check: &check { interval: 2s, start_period: 10m }
 x-quick: &quick { monitor: 1s }
 services:
   app:
@@ -24,8 +25,8 @@ services:
     working_dir: /html
     command: [sh, /start, web.test, "$$(hostname -i)"]
     environment: { TOKEN: "a-\${TOKEN}", EMPTY: "", TEXT: "{{.Node.ID}} $$HOME" }
-    configs: [{ source: start, target: /start }]
-    healthcheck: &met { test: "test -e /dev/shm/met && wget -qO- app:8000/ping", interval: 1s, start_period: 10m }
+    configs: [{ source: start, target: /start }, { source: token, target: /etc/app.token }]
+    healthcheck: { <<: *check, test: "test -e /dev/shm/met && wget -qO- app:8000/ping" }
     deploy: { update_config: *quick }
     networks: { default: { aliases: [api] } }
     ports: ["${PORT}:8000"]
@@ -42,7 +43,7 @@ services:
     build: .
     image: shop-web
     environment: [ROLE=web]
-    healthcheck: *met
+    healthcheck: { <<: *check, test: "test -e /dev/shm/met && wget -qO- web.test:8000/ping" }
     deploy: { update_config: *quick, labels: [weft.volumes.shared=true] }
     volumes: ["media:/media", "./html:/html:ro", "./conf:/conf:ro", "./certs:/certs:ro"]
   worker:
@@ -57,7 +58,7 @@ services:
     restart: "no"
     command: sh -c 'echo certificate > /certs/site.pem'
     volumes: ["./certs:/certs"]
-configs: { start: { file: ./start } }
+configs: { start: { file: ./start }, token: { file: ./token } }
 volumes: { media: {} }
 `;
 
@@ -79,7 +80,7 @@ git add -A; git commit -qm first`;
 
 /** The steps of the project's README in a new clone. */
 export const SET_UP =
-  "echo TOKEN=secret > .env; cp content/example content/config; mkdir data/logs; chmod 700 data";
+  "echo TOKEN=secret | tee .env > token; cp content/example content/config; mkdir data/logs; chmod 700 data";
 
 /** The programs' own changes. */
 export const WORK = {
