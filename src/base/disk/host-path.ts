@@ -13,12 +13,7 @@ export function isAtOrBelow(path: string, directory: string): boolean {
   return posix.relative(directory, path).split("/")[0] !== "..";
 }
 
-/** Whether the path is the directory, or lies below it. Both are canonical. */
-export function isWithin(path: string, directory: string): boolean {
-  return `${path}/`.startsWith(directory.replace(/\/?$/, "/"));
-}
-
 /** Whether two canonical paths have files in common. */
 export function overlaps(a: string, b: string): boolean {
-  return isWithin(a, b) || isWithin(b, a);
+  return isAtOrBelow(a, b) || isAtOrBelow(b, a);
 }

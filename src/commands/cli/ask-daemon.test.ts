@@ -45,3 +45,14 @@ test("a patient question outlasts a missing daemon and a broken answer, but not 
     rmSync(directory, { recursive: true });
   }
 });
+
+test("a request that the daemon does not know names the upgrade", async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), "weft-ask-"));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const path = join(directory, "weft.sock");
+  await using server = createServer((_, response) => {
+    response.writeHead(404).end(JSON.stringify({ message: "page not found" }));
+  });
+  await once(server.listen(path), "listening");
+  await assert.rejects(askDaemon(`unix://${path}`, "/weft/later"), /upgrade the nodes$/);
+});

@@ -18,6 +18,10 @@ const TIMEOUT_MS = 10_000;
 /** A patient question fails after this time. That outlasts a restart, an election, and the pause after a failed SSH login. */
 const SILENCE_MS_MAX = 60_000;
 const REPEAT_MS = 500;
+/** A daemon's answer to a path that it does not have, in Docker's words. */
+const NO_ROUTE = "page not found";
+const OLDER_DAEMON =
+  "the daemon does not know this request. If 'weft nodes' shows an older version than 'weft version', upgrade the nodes";
 
 /** By the value of --host. A command chooses its daemon once, so all its requests reach the same cluster. */
 const links = new Map<string | undefined, Promise<DaemonLink>>();
@@ -98,7 +102,7 @@ async function successful(answer: IncomingMessage): Promise<IncomingMessage> {
   const status = answer.statusCode;
   if (status === 200 || status === 204) return answer;
   const reason = await refusalOf(answer);
-  if (status === 404) throw new NotFoundError(reason);
+  if (status === 404) throw new NotFoundError(reason === NO_ROUTE ? OLDER_DAEMON : reason);
   throw status === 400 ? new UsageError(reason) : new UnavailableError(reason);
 }
 

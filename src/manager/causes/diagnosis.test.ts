@@ -278,6 +278,20 @@ it("failing health checks of a starting task count only after a warm-up", async 
   assert.deepEqual(problems, ["its health check times out or cannot start"]);
 });
 
+it("an update's wait shows a failing health check at once, and says so if no task serves", async () => {
+  const findings = { failedCheck: { exitCode: 7, output: "connection refused" } };
+  const starting = { state: "starting", status: { findings } } as const;
+  const service = { ...web(), updateStatus: { state: "updating" } } as Service;
+  const remarksBeside = async (old: TaskInit) =>
+    (await examine(service, [old, starting], { afterMs: 1_000 })).remarks;
+  const check = "the task waits, because its health check fails with status 7: connection refused";
+  assert.deepEqual(await remarksBeside({ state: "running" }), [check]);
+  assert.deepEqual(await remarksBeside({ state: "shutdown", desiredState: "shutdown" }), [
+    check,
+    "no task serves meanwhile",
+  ]);
+});
+
 it("a long start period hides a failing health check for two minutes only", async () => {
   const findings = { failedCheck: { exitCode: 1, output: "" } };
   const containerSpec = { image: "web", healthcheck: { startPeriod: 3_600e9 } };

@@ -12,6 +12,7 @@ import { setPayload } from "../control/payloads/payload-writes.ts";
 import { promoteCanary } from "../control/services/canary-writes.ts";
 import { isCurrent, versionsOf } from "../store/queries/payload-versions.ts";
 import { deleteRelease, releasesOf } from "../store/records/releases.ts";
+import { putRestores, type Restore } from "../store/records/snapshot-records.ts";
 import { withCurrentPayloads } from "./stack-writes.ts";
 import { body, ReleasedStack, STACK_LABELS } from "./testing/released-stack.ts";
 
@@ -62,6 +63,16 @@ function contentOf(stack: ReleasedStack, kind: PayloadKind): readonly string[] {
   const current = versionsOf(snapshot, kind, kind === "config" ? "page" : "key").find(isCurrent);
   return [snapshot.get(kind, id ?? ""), current].map((payload) => atob(payload?.spec.data ?? ""));
 }
+
+it("a release gets no verdict while a restore keeps its service without tasks", async () => {
+  await using stack = await ReleasedStack.start();
+  await stack.deploy([db("db:1")]);
+  const copies = [{ volume: "data", users: [] }];
+  const restore = { snapshotID: "a1", copies, spared: [], written: [], state: { kind: "running" } };
+  await stack.cluster.store.update((tx) => putRestores(tx, [restore as unknown as Restore]));
+  await stack.deploy([db("crash")]);
+  assert.equal(stack.results, "2 under way *, 1 good");
+});
 
 describe("a failed release", () => {
   it("is undone as a whole, and its only replica serves throughout", async () => {

@@ -1,6 +1,6 @@
 /** Finds the directory of a volume or a bind mount, and the containers that may write it. */
 import { realpath, stat } from "node:fs/promises";
-import { canonicalHostPath, isWithin, overlaps } from "../../base/disk/host-path.ts";
+import { canonicalHostPath, isAtOrBelow, overlaps } from "../../base/disk/host-path.ts";
 import { ConflictError } from "../../base/errors.ts";
 import { isBoundPath, nounOf } from "../../shared/cluster/volumes/copy-records.ts";
 import { boundDeviceOf } from "../../shared/cluster/volumes/local-volumes.ts";
@@ -56,7 +56,7 @@ async function bound(
   const real = (each: string) => realpath(each).catch(() => each);
   const { DockerRootDir } = decodeInfo(await engine.call("GET", "/info"));
   for (const own of [dataDir, DockerRootDir]) {
-    if (isWithin(await real(own), await real(path)))
+    if (isAtOrBelow(await real(own), await real(path)))
       throw new ConflictError(`${nounOf(volume)} contains ${own}, and is no service's data`);
   }
   return { volume, path: canonicalHostPath(path) };
