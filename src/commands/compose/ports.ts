@@ -4,11 +4,10 @@ import type { Json } from "../../base/data/decode.ts";
 import { EVERY_ADDRESS } from "../../shared/cluster/labels/address-values.ts";
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import type { Labels } from "../../shared/cluster/objects.ts";
+import { IPV4_HALVES } from "../../shared/cluster/ports/publish-labels.ts";
 import { compact, type Section } from "./section.ts";
 
 const LABEL = LABELS.publishAddress.name;
-/** In the label, 0.0.0.0 and 0.0.0.0/0 include IPv6. In Docker, 0.0.0.0 does not. */
-const EVERY_IPV4_ADDRESS = "0.0.0.0/1,128.0.0.0/1";
 const SHARED = "Its addresses would apply to another port too. Give each its own published number";
 
 interface Port {
@@ -122,5 +121,5 @@ function covers(wide: Port, narrow: Port): boolean {
 }
 
 function addressesOf({ addresses }: Port): string {
-  return [...addresses].map((one) => (one === "0.0.0.0" ? EVERY_IPV4_ADDRESS : one)).join();
+  return [...addresses].map((one) => (one === "0.0.0.0" ? IPV4_HALVES.join() : one)).join();
 }

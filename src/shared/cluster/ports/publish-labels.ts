@@ -14,6 +14,9 @@ import { defined } from "../../../base/data/defined.ts";
 import { LABELS, portLabelAt } from "../labels/label-table.ts";
 import type { Labels, PortConfig } from "../objects.ts";
 
+/** A Compose file's 0.0.0.0, which has no IPv6 address. In the label, 0.0.0.0 and 0.0.0.0/0 include IPv6. */
+export const IPV4_HALVES: readonly string[] = ["0.0.0.0/1", "128.0.0.0/1"];
+
 /** The limits of a published port. Networks do not overlap, and IPv4 comes first. A single address stands for itself. */
 export interface PublishAccess {
   /** Networks of clients that may connect. All when absent. Processes of the host itself may always connect. */

@@ -43,6 +43,14 @@ it("consecutive ports with the same protocol and addresses are one range", async
   );
 });
 
+it("a Compose file's 0.0.0.0 is shown as the node's address", async () => {
+  const labels = { "weft.publish.address.80": "0.0.0.0/1,128.0.0.0/1" };
+  assert.deepEqual(
+    await addressesOf(service(range(80, 1), labels)),
+    await addressesOf(service(range(80, 1), {})),
+  );
+});
+
 function withFiles(one: Service, target = "/data"): Service {
   const mounts = [{ type: "volume", source: "data", target, readOnly: false }] as const;
   const taskTemplate = makeTaskSpec({ containerSpec: { image: "db", mounts } });

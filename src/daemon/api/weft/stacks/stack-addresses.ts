@@ -8,7 +8,7 @@ import { LABELS } from "../../../../shared/cluster/labels/label-table.ts";
 import type { PortRange } from "../../../../shared/cluster/objects/task-findings.ts";
 import type { Node, PortConfig, Service } from "../../../../shared/cluster/objects.ts";
 import { type Port, rangesOf, rangeText } from "../../../../shared/cluster/ports/port-ranges.ts";
-import { publishAccess } from "../../../../shared/cluster/ports/publish-labels.ts";
+import { IPV4_HALVES, publishAccess } from "../../../../shared/cluster/ports/publish-labels.ts";
 import { httpRoutesOf } from "../../../../shared/cluster/routes/http-labels.ts";
 import { stackOf } from "../../../../shared/cluster/services/start-order.ts";
 import { type Answer, type ApiCall, param } from "../../request/call.ts";
@@ -80,7 +80,7 @@ function openPortIn(range: PortRange, listeners: readonly Listener[]): string | 
   );
 }
 
-/** Whether a list of networks has half of all addresses or more. A Compose file's 0.0.0.0 is stored as two halves. */
+/** Whether a list of networks has half of all addresses or more. */
 function isUnrestricted(networks: readonly string[] | undefined): boolean {
   return networks === undefined || networks.some((network) => /\/[01]$/.test(network));
 }
@@ -99,7 +99,7 @@ function listenersOf(
     );
     const isOpen = isUnrestricted(allowedSources) && isUnrestricted(boundTo);
     const common = { protocol, port: number, targetPort, isOpen };
-    return boundTo === undefined
+    return boundTo === undefined || IPV4_HALVES.every((half) => boundTo.includes(half))
       ? { ...common, host: node?.status.addr ?? "", scope }
       : { ...common, host: "", scope: `${scope}, only at ${boundTo.join(", ")}` };
   };
