@@ -70,5 +70,5 @@ it("a missing Compose and version 1 are named, with what to install", async () =
   ]);
   assert.deepEqual([missing.status, old.status], [1, 1]);
   assert.match(missing.stderr, /Docker Compose is not installed\. Install .*docker-compose-plugin/);
-  assert.match(old.stderr, /'docker-compose' is version 1\.29\.2, which cannot .* Install/);
+  assert.match(old.stderr, /'docker-compose' is version 1\.29\.2, which is too old\. Install/);
 });

@@ -164,7 +164,7 @@ test("a reader of two writers on different nodes is told to move a volume", asyn
   );
   assert.match(
     advice(cluster, "backup"),
-    /^The task also needs volume data on n1\..* scale backup to 0.* volume rm logs' on n1\. Then run 'weft volume move --from n2 logs n1'/,
+    /^The task also needs volume data on n1\..* scale backup to 0.* volume rm logs n1'\. Then run 'weft volume move --from n2 logs n1'/,
   );
 
   await scale(cluster, "backup", 0);
