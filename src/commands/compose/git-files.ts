@@ -60,7 +60,7 @@ export async function lfsFilesIn(directory: string): Promise<readonly string[]> 
 /** The repository's remotes. A name has only the last two parts of its path, so SSH and HTTPS agree, and it has no password. */
 export async function remotesOf(directory: string): Promise<readonly string[]> {
   const lines = (await git(directory, "remote", "--verbose"))?.split("\n") ?? [];
-  const urls = lines.flatMap((line) => /\t(.*) \(fetch\)/.exec(line)?.[1] ?? []);
+  const urls = lines.flatMap((line) => /^[^\t]*\t(.*) \(fetch\)/.exec(line)?.[1] ?? []);
   return [...new Set(urls.map(repositoryOf))].toSorted();
 }
 

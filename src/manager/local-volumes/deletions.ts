@@ -84,7 +84,10 @@ function isExternal({ volumeOptions }: Mount): boolean {
 function mayName(source: string, volume: string): boolean {
   if (!source.includes("{{")) return source === volume;
   const [start, end] = [source.indexOf("{{"), source.lastIndexOf("}}") + 2];
-  const between = source.slice(start, end).split(/\{\{.*?\}\}/s);
+  const between = source
+    .slice(start, end)
+    .split("{{")
+    .map((part) => part.split("}}")[1] ?? "");
   return (
     volume.startsWith(source.slice(0, start).trim()) &&
     volume.endsWith(source.slice(end).trim()) &&
