@@ -82,7 +82,8 @@ export function progressLines(services: readonly WhyService[]): readonly string[
     services.map(({ Name, Summary, Causes: [cause], Waits = [], Deploy }) => {
       const output = cause?.Kind === "unhealthy" ? (cause.Output?.Lines ?? []) : [];
       const problem = cause === undefined ? [] : [[cause.Problem, ...output].join(": ")];
-      const state = Deploy === "pending" ? "waiting" : Deploy;
+      const result = cause?.Kind === "rolled-back" ? "undone" : Deploy;
+      const state = Deploy === "pending" ? "waiting" : result;
       return [Name, `${state}: ${[Summary, ...problem, ...Waits].join("; ")}`];
     }),
   );

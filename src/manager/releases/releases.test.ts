@@ -75,6 +75,16 @@ it("a release gets no verdict while a restore keeps its service without tasks", 
 });
 
 describe("a failed release", () => {
+  it("keeps no advice to run its job again, because the job has gone back", async () => {
+    await using stack = await ReleasedStack.start();
+    await stack.deploy([migrate("done:1")]);
+    const { Failure } = await stack.deploy([migrate("crash")]);
+    assert.deepEqual(
+      Failure?.Causes?.map(({ Fix }) => Fix.includes("--force")),
+      [false],
+    );
+  });
+
   it("is undone as a whole, and its only replica serves throughout", async () => {
     await using stack = await ReleasedStack.start();
     await stack.deploy([web("v1"), worker("v1")]);

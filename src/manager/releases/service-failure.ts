@@ -9,6 +9,7 @@ import { deployStateOf } from "../causes/deploy-state.ts";
 import { diagnoser } from "../causes/diagnosis.ts";
 import { rollbackOf } from "../causes/services/update-causes.ts";
 import { type Subject, subjectOf } from "../causes/subject.ts";
+import { restartAdvice } from "../causes/tasks/failure-causes.ts";
 import { failureOf, logOf } from "../causes/tasks/task-failure.ts";
 import { dueMsOf, isBetweenCrashes } from "../orchestrator/slots/restart-counts.ts";
 import { shouldRestart } from "../orchestrator/slots/restart-policy.ts";
@@ -91,7 +92,8 @@ function causesOf(
     : failed.map(logOf).findLast(Boolean);
   return causes.map(({ problem, fix, output }, at) => ({
     problem,
-    fix,
+    // After the undo, that command would start the earlier version.
+    fix: fix.replace(restartAdvice(service.spec), "").trim(),
     ...defined({ output: output ?? (at === 0 ? earlier : undefined) }),
   }));
 }

@@ -3,6 +3,7 @@
 import { present } from "../../../base/data/defined.ts";
 import { millisecondsOf } from "../../../base/text/duration.ts";
 import { command } from "../../../base/text/shell-command.ts";
+import type { ServiceSpec } from "../../../shared/cluster/objects.ts";
 import { isJob, isTerminal, type Task } from "../../../shared/cluster/objects.ts";
 import { canaryWaitOf } from "../../../shared/cluster/services/canary.ts";
 import { isOneShot } from "../../../shared/cluster/services/one-shot.ts";
@@ -106,7 +107,7 @@ function causeOf(subject: Subject, group: readonly FailingSlot[]): Cause {
   const worst = group.reduce((a, b) => (b.inRow > a.inRow ? b : a));
   const { failure, inRow, isFinal } = worst;
   const { spec } = subject.service;
-  const again = `Once the cause is gone, ${isJob(spec) ? "run the job" : "start it"} again with ${command("docker", "service", "update", "--force", spec.name)}.`;
+  const again = restartAdvice(spec);
   const hasStarted = failure.kind !== "cannot-start";
   const isRoutine = endOf(worst.tasks[0]) === "exit";
   const isPassing = hasStarted && inRow === 1 && !isFinal && subject.running.length > 0;
@@ -126,6 +127,10 @@ function causeOf(subject: Subject, group: readonly FailingSlot[]): Cause {
     fix: isFinal && !failure.changesSpec ? `${failure.fix} ${again}`.trim() : failure.fix,
     ...concerning(group.flatMap(({ tasks }) => tasks)),
   });
+}
+
+export function restartAdvice(spec: ServiceSpec): string {
+  return `Once the cause is gone, ${isJob(spec) ? "run the job" : "start it"} again with ${command("docker", "service", "update", "--force", spec.name)}.`;
 }
 
 function policyText({ spec, status }: Task): string {
