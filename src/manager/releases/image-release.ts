@@ -60,8 +60,11 @@ export function planImageRelease(
     if (spec === undefined || repositoryOf(imageOf(spec)) !== repositoryOf(image))
       throw new InvalidParameterError(`another command has just changed ${service}: try again`);
   }
+  // The next deploy must still have the last one's files with variables.
+  const { envFiles = [] } = releasesOf(tx, stack).findLast((it) => it.repeats === undefined) ?? {};
+  const origin = { Files: [...release.files], EnvFiles: [...envFiles], User: user };
   return planDeploy(tx, {
-    ...decodeDeploy(stack, { Files: [...release.files], User: user, IsNamed: true }),
+    ...decodeDeploy(stack, { ...origin, IsNamed: true }),
     specs: specs.map((spec) => {
       const { image } = byService.get(spec.name) ?? {};
       return image === undefined ? spec : withImage(withoutPin(spec), image);

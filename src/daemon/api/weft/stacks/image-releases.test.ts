@@ -36,3 +36,11 @@ it("follows a tag that has moved, with the stored login, and fails without its r
   );
   assert.ok(services.some(({ registryAuth }) => registryAuth === "bG9naW4="));
 });
+
+it("still stops a deploy without .env after a release of images", async () => {
+  const deploy = { Services: [body("web", "example/web:1")], Files: ["compose.yaml"] };
+  await api.post("/weft/stacks/shop/releases", { ...deploy, EnvFiles: [".env"] });
+  await api.post(PATH, { Images: [`example/web:2@${digest("2")}`], User: "ci" });
+  const { Refusals } = await api.post("/weft/stacks/shop/plan", deploy);
+  assert.match(JSON.stringify(Refusals), /last deployed with \.env,/);
+});
