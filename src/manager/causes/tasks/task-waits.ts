@@ -21,7 +21,7 @@ const AWAITED: Readonly<Record<StartStep, string>> = {
   image: "its image",
   networks: "its networks",
   container: "the Docker Engine to create its container",
-  ports: "its host-mode ports",
+  ports: "its node to prepare its ports and volumes",
   start: "the Docker Engine to start its container",
   route: "its node's route to it",
 };
