@@ -12,7 +12,7 @@ function findingsOn(seed: Json, other: Json = {}) {
 
 it("a program of the file's own without restart is listed, because it may be meant to run once", () => {
   for (const seed of [{ command }, { entrypoint: command }, { build: { context: "." } }]) {
-    assert.deepEqual(findingsOn(seed).lost, ["seed"]);
+    assert.deepEqual(findingsOn(seed).lost, ["seed.restart"]);
   }
 });
 

@@ -39,7 +39,8 @@ export function examineRestart(
       "It has no restart policy, and is taken for a server: a task that fails starts again",
     );
   } else {
-    service.loseWhole(
+    service.lose(
+      "restart",
       `It has no restart policy, so a task that fails runs again and again. ${CHOICE}`,
     );
   }
