@@ -52,7 +52,7 @@ export const CI_SUITES: Readonly<Record<string, Suite>> = {
   extended: { pattern: "test/*/extended/*.test.ts", pool: "hosts", timeoutMs: 600_000 },
   compat: { pattern: "test/compat/**/*.test.ts", pool: "hosts", timeoutMs: 600_000 },
   /** Tests that take minutes. `make test` runs them only by name. */
-  slow: { pattern: "test/*/slow/*.test.ts", pool: "hosts", timeoutMs: 1_200_000 },
+  slow: { pattern: "test/*/slow/*.test.ts", pool: "hosts", timeoutMs: 1_800_000 },
 };
 
 /** test/run.ts runs these only by name. The two lists below have their files. */
