@@ -26,9 +26,6 @@ updates:
         update-types: ["version-update:semver-major"]
       - dependency-name: "@types/node"
         update-types: ["version-update:semver-major"]
-      # docs/internals/hacking.md has the reason.
-      - dependency-name: "@peculiar/x509"
-        update-types: ["version-update:semver-major"]
 
   - package-ecosystem: github-actions
     directory: /

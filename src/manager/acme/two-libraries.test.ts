@@ -1,4 +1,4 @@
-/** A manager loads two copies of @peculiar/x509, its own and that of acme-client. They share a registry of algorithms. */
+/** Weft and acme-client both sign with @peculiar/x509. That fails if acme-client loads a copy of its own. */
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
 import { test } from "node:test";
