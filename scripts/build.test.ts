@@ -7,8 +7,10 @@ import { join, resolve } from "node:path";
 import { it } from "node:test";
 
 const ROOT = resolve(import.meta.dirname, "..");
-/** Shared code, the programs, and the library that only `loadX509` loads. */
-const NO_PARTS = /^(chunk-|main\b|x509\.es-)/;
+/** Shared code, and the programs. */
+const NO_PARTS = /^(chunk-|main\b)/;
+/** The library for X.509, and the part that imports it. `loadX509` loads the metadata API before them. */
+const AFTER_METADATA = /^(build|http-issuer)-/;
 
 it("each part of the bundle loads before all others", () => {
   using directory = mkdtempDisposableSync(join(tmpdir(), "weft-build-"));
@@ -18,5 +20,8 @@ it("each part of the bundle loads before all others", () => {
   execFileSync(process.execPath, [join(ROOT, "scripts/build.ts"), dist]);
   const parts = readdirSync(join(dist, "cli")).filter((name) => !NO_PARTS.test(name));
   assert.ok(parts.some((name) => name.startsWith("http-issuer-")));
-  for (const part of parts) execFileSync(process.execPath, [join(dist, "cli", part)]);
+  for (const part of parts) {
+    const before = AFTER_METADATA.test(part) ? ["--import", "reflect-metadata"] : [];
+    execFileSync(process.execPath, [...before, join(dist, "cli", part)], { cwd: ROOT });
+  }
 });
