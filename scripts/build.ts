@@ -5,7 +5,7 @@
  */
 import { mkdirSync, readFileSync, utimesSync, writeFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
-import { build } from "esbuild";
+import { type BuildOptions, build } from "esbuild";
 import { VERSION } from "../src/base/version.ts";
 import { loadCommands } from "../src/commands/cli/commands.ts";
 import { commitOf } from "../src/commands/cli/git-commit.ts";
@@ -19,15 +19,11 @@ const root = resolve(import.meta.dirname, "..");
 const directory = resolve(process.argv[2] ?? join(root, "dist"));
 const program = join(directory, "cli/main.js");
 
-const { metafile } = await build({
+const forNode = {
   absWorkingDir: root,
-  entryPoints: ["src/commands/cli/main.ts"],
   // As deep as src/base, whose installation.ts finds the package relative to import.meta.url.
   outdir: join(directory, "cli"),
-  // Parts of earlier builds stay in dist/: a running daemon may still load them.
-  chunkNames: "[name]-[hash]",
   bundle: true,
-  splitting: true,
   format: "esm",
   platform: "node",
   target: "node26",
@@ -42,8 +38,16 @@ const { metafile } = await build({
   banner: {
     js: 'import { createRequire } from "node:module"; const require = createRequire(import.meta.url);',
   },
-  metafile: true,
   logLevel: "warning",
+} satisfies BuildOptions;
+await build({ ...forNode, entryPoints: ["src/commands/cli/daily.ts"] });
+const { metafile } = await build({
+  ...forNode,
+  entryPoints: ["src/commands/cli/main.ts"],
+  splitting: true,
+  // Parts of earlier builds stay in dist/: a running daemon may still load them.
+  chunkNames: "[name]-[hash]",
+  metafile: true,
 });
 if (keeperVersion(readFileSync(program, "utf8")) === VERSION)
   throw new Error(

@@ -3,4 +3,6 @@
 set -eu
 self=$(readlink -f "$0")
 root=${self%/bin/weft}
-exec "$root/node" --disable-warning=ExperimentalWarning -- "$root/dist/cli/main.js" "$@"
+entry=$root/dist/cli/main.js
+case ${1:-} in deploy | releases | rollback | why | logs | run | stats | nodes) entry=$root/dist/cli/daily.js ;; esac
+exec "$root/node" --disable-warning=ExperimentalWarning -- "$entry" "$@"

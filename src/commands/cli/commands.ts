@@ -2,23 +2,14 @@
  * All commands. Each module is loaded on use, which keeps the daemon's code out of the keeper's memory. Only main.ts may
  * import this file: the compiled main.js then names the keeper's part, by which keeper-version.ts recognizes another build.
  */
-import type { Command, NamedCommand } from "./command.ts";
-import { withContextOption } from "./options/context-option.ts";
+import type { NamedCommand } from "./command.ts";
+import { type CommandGroups, loadGroups } from "./command-groups.ts";
+import { DAILY_COMMANDS } from "./daily-commands.ts";
 
-type Loaders = Readonly<Record<string, () => Promise<Command>>>;
-
-/** By their headings in the help, in its order. */
-const GROUPS: Readonly<Record<string, Loaders>> = {
+export const GROUPS: CommandGroups = {
   "Daily work": {
-    deploy: async () => (await import("./deploy.ts")).deployCommand,
-    releases: async () => (await import("./reports/releases.ts")).releasesCommand,
-    rollback: async () => (await import("./rollback.ts")).rollbackCommand,
-    why: async () => (await import("./reports/why.ts")).whyCommand,
-    logs: async () => (await import("./logs/logs.ts")).logsCommand,
-    run: async () => (await import("./run/run.ts")).runCommand,
-    stats: async () => (await import("./reports/stats.ts")).statsCommand,
+    ...DAILY_COMMANDS,
     ui: async () => (await import("./ui.ts")).uiCommand,
-    nodes: async () => (await import("./reports/nodes.ts")).nodesCommand,
     doctor: async () => (await import("./doctor.ts")).doctorCommand,
   },
   "Services and their data": {
@@ -65,19 +56,6 @@ const GROUPS: Readonly<Record<string, Loaders>> = {
   },
 };
 
-export const COMMANDS: Loaders = Object.fromEntries(Object.values(GROUPS).flatMap(entriesOf));
-
-function entriesOf(loaders: Loaders): readonly (readonly [string, () => Promise<Command>])[] {
-  return Object.entries(loaders).map(([name, load]) => [
-    name,
-    () => load().then(withContextOption),
-  ]);
-}
-
-export async function loadCommands(): Promise<readonly NamedCommand[]> {
-  return await Promise.all(
-    Object.entries(GROUPS).flatMap(([group, loaders]) =>
-      entriesOf(loaders).map(async ([name, load]) => [name, await load(), group] as const),
-    ),
-  );
+export function loadCommands(): Promise<readonly NamedCommand[]> {
+  return loadGroups(GROUPS);
 }
