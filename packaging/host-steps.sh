@@ -17,6 +17,19 @@ replace_other_units() {
   esac
 }
 
+# Writes the startup snapshot of the Node.js $1 to $1.snapshot, for bin/weft. conda-forge's build contains none, and so
+# compiles its own modules at each start. The compiled code suits only this processor, so no package can bring the file.
+# After a failure there is no such file, and commands only start more slowly.
+write_startup_snapshot() {
+  part=$1.snapshot.part
+  # All users can read the file, so it must not capture the environment. The flag is that of bin/weft.
+  {
+    env -i "$1" --max-semi-space-size=8 --snapshot-blob="$part" --build-snapshot /dev/null &&
+      env -i "$1" --snapshot-blob="$part" /dev/null &&
+      chmod 644 "$part" && touch -r "$1" "$part" && sync "$part" && mv "$part" "$1.snapshot"
+  } >/dev/null 2>&1 || rm -f "$part" "$1.snapshot"
+}
+
 # Weft starts beside an Engine in swarm mode too, because `weft import` needs it there.
 mention_swarm_mode() {
   # The request would start a stopped Engine.

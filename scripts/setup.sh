@@ -299,6 +299,9 @@ install_modules() {
 # The Node.js that the packages contain.
 install_node() {
   node scripts/fetch-node.ts "$(node -p 'process.arch.replace("x64", "amd64")')" node_modules/.nodejs
+  # The directory is new after each change of the program.
+  [ ! -e node_modules/.nodejs ] || [ -e node_modules/.nodejs/node.snapshot ] ||
+    (. packaging/host-steps.sh && write_startup_snapshot node_modules/.nodejs/node)
   link_node
 }
 

@@ -27,6 +27,7 @@ cp -a '%{contents}/.' '%{buildroot}'
 %config(noreplace) /etc/needrestart/conf.d/weft.conf
 /usr/bin/weft
 /usr/lib/weft
+%ghost %attr(644, root, root) /usr/lib/weft/node.snapshot
 /usr/lib/systemd/system/weft*
 /usr/share/bash-completion/completions/weft
 /usr/share/fish/vendor_completions.d/weft.fish
@@ -37,6 +38,7 @@ cp -a '%{contents}/.' '%{buildroot}'
 %post
 @HOST_STEPS@
 
+write_startup_snapshot /usr/lib/weft/node
 replace_other_units rpmsave
 mention_swarm_mode
 # $1 counts the installed versions, which are two during an upgrade.

@@ -28,6 +28,7 @@ replace_program() {
   trap 'rm -rf $lib.new' EXIT
   cp -R "$files$lib" $lib.new
   chmod -R u=rwX,go=rX $lib.new
+  write_startup_snapshot $lib.new/node
   $lib.new/bin/weft version ||
     fail "this Weft does not run here. If the message above names a library, install it. Otherwise take the archive for this processor ($(uname -m))"
   [ ! -e $lib ] || mv $lib $lib.old
