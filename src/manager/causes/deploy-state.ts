@@ -11,7 +11,7 @@ import { restartsOfTask } from "../orchestrator/slots/restart-counts.ts";
 import { isEndedByPolicy } from "../orchestrator/slots/restart-policy.ts";
 import { isCanary } from "../orchestrator/slots/slots.ts";
 import { hasFailed } from "../orchestrator/slots/task-end.ts";
-import { monitorMsOf } from "../orchestrator/updates/proof.ts";
+import { isProvenByCheck, monitorMsOf } from "../orchestrator/updates/proof.ts";
 import { isOutdated } from "../orchestrator/updates/turns.ts";
 import { restoreHolding } from "../store/records/snapshot-records.ts";
 import type { Snapshot } from "../store/store.ts";
@@ -84,6 +84,7 @@ function hasOutlivedMonitoring(subject: Subject, task: Task): boolean {
   // A node without a session cannot report the failure of a new task.
   if (task.specVersion.index === service.specVersion.index && !isReported(subject, task))
     return false;
+  if (isProvenByCheck(service, task)) return true;
   return restartsOfTask(task) > 0 || waitedMs(task, nowMs) >= monitorMsOf(service, task);
 }
 

@@ -3,6 +3,7 @@
 import type { Clock, Timer } from "../../base/clock.ts";
 import { Reconciler, type Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
+import { isUnderWay } from "../../shared/cluster/objects.ts";
 import { stackOf } from "../../shared/cluster/services/start-order.ts";
 import { isReported } from "../../shared/cluster/volumes/twin-tasks.ts";
 import { isReleaseRecord, type Release, releasesIn, wayBackOf } from "../store/records/releases.ts";
@@ -27,6 +28,7 @@ export class ReleaseKeeper implements Startable {
   readonly #reconciler: Reconciler;
   /** The stacks in which a task with stored files has changed. */
   readonly #changed = new Set<string>();
+  /** Set while a release is under way. */
   #timer: Timer | undefined;
   #unsubscribe = () => {};
 
@@ -45,7 +47,9 @@ export class ReleaseKeeper implements Startable {
     this.#unsubscribe = this.#store.subscribe(({ changes }) => {
       const stacks = changes.flatMap(stackWithRunIn);
       for (const stack of stacks) this.#changed.add(stack);
-      if (stacks.length > 0 || changes.some(concernsReleases)) this.#reconciler.markDirty();
+      const mayBeGood = this.#timer !== undefined && changes.some(endsWait);
+      if (stacks.length > 0 || mayBeGood || changes.some(concernsReleases))
+        this.#reconciler.markDirty();
     });
     for (const stack of releasesIn(this.#store.view()).keys()) this.#changed.add(stack);
     if (this.#changed.size > 0) this.#reconciler.markDirty();
@@ -68,6 +72,7 @@ export class ReleaseKeeper implements Startable {
     );
     for (const [stack] of stacks) await this.#settle(stack);
     this.#timer?.cancel();
+    this.#timer = undefined;
     if (stacks.some(([, releases]) => isOpen(releases)))
       this.#timer = this.#clock.timer("judge releases", JUDGE_MS, () =>
         this.#reconciler.markDirty(),
@@ -95,6 +100,16 @@ export class ReleaseKeeper implements Startable {
 function concernsReleases(change: Change): boolean {
   if (change.kind === "service") return change.action === "remove";
   return change.kind === "secret" && isReleaseRecord(change.object);
+}
+
+/** Whether the change completes an update, or reports a passed health check. */
+function endsWait(change: Change): boolean {
+  if (change.action !== "update") return false;
+  if (change.kind === "service")
+    return isUnderWay(change.old.updateStatus) && !isUnderWay(change.object.updateStatus);
+  return (
+    change.kind === "task" && change.old.status.passedCheck !== change.object.status.passedCheck
+  );
 }
 
 /** The stack of a task whose program has just run on a mount. */

@@ -74,6 +74,65 @@ it("a release gets no verdict while a restore keeps its service without tasks", 
   assert.equal(stack.results, "2 under way *, 1 good");
 });
 
+describe("a passed health check", () => {
+  async function checkedStack(): Promise<ReleasedStack> {
+    const stack = await ReleasedStack.start();
+    stack.cluster.checked.add("v1").add("v2");
+    return stack;
+  }
+
+  /** The whole seconds until the last release has its result. */
+  async function secondsOf(stack: ReleasedStack, commit: Promise<unknown>): Promise<number> {
+    await commit;
+    let seconds = 0;
+    for (await stack.wait(0); stack.releases[0]?.Result === "under way" && seconds < 60; seconds++)
+      await stack.wait(1);
+    assert.equal(stack.releases[0]?.Result, "good");
+    return seconds;
+  }
+
+  it("ends the wait of a first deploy, an update and a rollback", async () => {
+    await using stack = await checkedStack();
+    assert.equal(await secondsOf(stack, stack.commit([web("v1", TWO)])), 0);
+    assert.equal(await secondsOf(stack, stack.commit([web("v2", TWO)])), 0);
+    assert.equal(await secondsOf(stack, stack.commitRollback()), 0);
+    assert.deepEqual(stack.running, { web: "v1 v1" });
+  });
+
+  it("does not end the wait for a service without one, or for the file's monitor", async () => {
+    await using stack = await checkedStack();
+    assert.equal(await secondsOf(stack, stack.commit([web("v1"), worker("plain")])), 5);
+    const monitored = web("v2", { UpdateConfig: { Monitor: 20e9 } });
+    assert.equal(await secondsOf(stack, stack.commit([monitored, worker("plain")])), 20);
+  });
+
+  it("keeps the delay between two replicas", async () => {
+    await using stack = await checkedStack();
+    const slow = { ...TWO, UpdateConfig: { Parallelism: 1, Delay: 10e9 } };
+    await stack.deploy([web("v1", slow)]);
+    assert.equal(await secondsOf(stack, stack.commit([web("v2", slow)])), 10);
+  });
+
+  it("changes nothing for Docker's own update of a released service", async () => {
+    await using stack = await checkedStack();
+    await stack.deploy([web("v1")]);
+    const { cluster } = stack;
+    const marks = () => cluster.running(stack.service("web").id).map((task) => task.isOfRelease);
+    assert.deepEqual(marks(), [true]);
+    await cluster.store.update((tx) => {
+      const { updateStatus: _status, ...service } = stack.service("web");
+      const taskTemplate = { ...service.spec.taskTemplate, forceUpdate: 1 };
+      const specVersion = { index: service.version.index + 1 };
+      tx.put("service", { ...service, spec: { ...service.spec, taskTemplate }, specVersion });
+    });
+    await stack.wait(4);
+    assert.equal(stack.service("web").updateStatus?.state, "updating");
+    assert.deepEqual(marks(), [undefined]);
+    await stack.wait(2);
+    assert.equal(stack.service("web").updateStatus?.state, "completed");
+  });
+});
+
 describe("a failed release", () => {
   it("keeps no advice to run its job again, because the job has gone back", async () => {
     await using stack = await ReleasedStack.start();

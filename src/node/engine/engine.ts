@@ -63,6 +63,8 @@ export interface ContainerConfig {
   /** Mounts of /var/run/docker.sock give access to the Engine's own API, not to the cluster's. */
   readonly engineSocket?: true;
   readonly healthcheck?: HealthConfig;
+  /** The health check, which may be the image's, runs each second until it passes. That needs Engine 25. */
+  readonly checksEarly?: true;
   readonly extraHosts?: readonly string[];
   readonly dns?: DNSConfig;
   readonly sysctls?: Labels;

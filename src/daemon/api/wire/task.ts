@@ -44,7 +44,14 @@ const containerStatus = structOf<ContainerStatus>("swarm.ContainerStatus", {
 /** Fields that Docker's JSON does not have. */
 type ShownStatus = Omit<
   TaskStatus,
-  "fullNetworks" | "unhealthy" | "renewed" | "interrupted" | "unchecked" | "ipv6Ports" | "findings"
+  | "fullNetworks"
+  | "unhealthy"
+  | "renewed"
+  | "interrupted"
+  | "unchecked"
+  | "passedCheck"
+  | "ipv6Ports"
+  | "findings"
 >;
 
 const taskStatus = structOf<ShownStatus>("swarm.TaskStatus", {

@@ -8,6 +8,7 @@ import {
   type Orchestration,
   type Task,
 } from "../../../shared/cluster/objects.ts";
+import { releaseDefaultsOf } from "../../../shared/cluster/services/update-config.ts";
 import { isSameTemplate } from "../../../shared/cluster/tasks/task-dirty.ts";
 import { clientsAwaitSuccessor } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { ServiceContext, SlotOrNode } from "../service-context.ts";
@@ -39,6 +40,7 @@ export function newTask(
     ...slotOrNode,
     ...defined({ jobIteration: service.jobStatus?.jobIteration }),
     ...nextVersionOf(context, occasion),
+    ...present({ isOfRelease: releaseDefaultsOf(service) !== undefined }),
     serviceAnnotations: { name: service.spec.name, labels: service.spec.labels },
     status: { timestamp: deadlines.now, state: "new", message: "created" },
     networksAttachments: [],

@@ -53,6 +53,8 @@ export class SimulatedCluster {
   readonly listening = new Map<string, Listening>();
   /** The mounts that this image declares as its `VOLUME`. */
   readonly declaredMounts = new Map<string, readonly string[]>();
+  /** Images with a health check, which passes at once. */
+  readonly checked = new Set<string>();
   /** Images that are in no registry. */
   readonly missing = new Set<string>();
   /** Nodes that reject every task, as without the source of a bind mount. */
@@ -260,6 +262,8 @@ export class SimulatedCluster {
           state === "ready" && { findings: { declaredMounts: { targets } } };
         const hasExited = task.status.state === "running" && isTerminal(state);
         const exit = hasExited && { containerStatus: { exitCode: 0 } };
+        const check = state === "running" &&
+          this.checked.has(task.spec.containerSpec.image) && { passedCheck: true as const };
         const timestamp =
           state === task.status.state
             ? task.status.timestamp
@@ -270,6 +274,7 @@ export class SimulatedCluster {
           ...declared,
           ...found,
           ...exit,
+          ...check,
           timestamp,
           state,
           message: state,

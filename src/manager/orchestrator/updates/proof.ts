@@ -116,6 +116,18 @@ export function monitorMsOf(service: Service, task: Task): number {
   return isOnTrial(task) || isDone ? monitorMs : Math.max(monitorMs, millisecondsOf(delay));
 }
 
+/**
+ * Whether a release need not wait for the end of the task's monitoring time. While the update continues in other slots, a crash
+ * in that time still counts.
+ */
+export function isProvenByCheck(service: Service, { status }: Task): boolean {
+  return (
+    status.passedCheck === true &&
+    releaseDefaultsOf(service) !== undefined &&
+    configOf(service).monitor === undefined
+  );
+}
+
 /** Whether the task has to outlive the monitoring time. A resumed update also monitors the attempts from its pause. */
 export function isMonitored(context: ServiceContext, task: Task): boolean {
   const { service, deadlines } = context;

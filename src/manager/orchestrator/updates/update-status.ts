@@ -20,7 +20,7 @@ import { isDirty, type ServiceContext } from "../service-context.ts";
 import type { Slot } from "../slots/slots.ts";
 import { isOverdue, lackText } from "./awaited-ports.ts";
 import { awaitedTasks, freeTurns, type JudgedSlot } from "./pace.ts";
-import { countsFailures, hasRecovered, proofOf } from "./proof.ts";
+import { countsFailures, hasRecovered, isProvenByCheck, proofOf } from "./proof.ts";
 import { withReleaseDefaults } from "./release-defaults.ts";
 import { isOutdated } from "./turns.ts";
 
@@ -126,10 +126,11 @@ function stallOf(context: ServiceContext, { judged, outdated }: Progress): strin
 function concluded(context: ServiceContext, judged: readonly JudgedSlot[]): Service {
   const { service, deadlines } = context;
   const { updateStatus: status, ...withoutStatus } = service;
-  if (status === undefined || judged.some(({ proof }) => proof.kind === "monitored"))
-    return service;
+  const isWatched = ({ proof }: JudgedSlot) =>
+    proof.kind === "monitored" && !isProvenByCheck(service, proof.task);
+  if (status === undefined || judged.some(isWatched)) return service;
   if (awaitedTasks(context, judged).length > 0) return service;
-  const hasRun = judged.some(({ proof }) => proof.kind === "passed" || proof.kind === "failed");
+  const hasRun = judged.some(({ proof }) => proof.kind !== "untried" && proof.kind !== "starting");
   if (hasRun || status.state === "rollback_started")
     return completed(service, status, deadlines.now);
   // A service without tasks has no update, as in Docker.

@@ -152,6 +152,7 @@ export function containerConfigOf(
     }),
     ...present({
       engineSocket: LABELS.dockerSocket.of(task.serviceAnnotations.labels) === "engine",
+      checksEarly: task.isOfRelease,
       hostNetwork: isOnHostNetwork(task.spec),
       networks,
     }),

@@ -5,6 +5,7 @@ import type { Task, TaskStatus } from "../../../shared/cluster/objects.ts";
 import { targetPortsOf } from "../../../shared/cluster/ports/target-ports.ts";
 import type { ContainerState } from "../../engine/engine.ts";
 import { hostPortsOf, isOnOverlay } from "./container-config.ts";
+import { servedKey } from "./task-status.ts";
 import type { TrafficWatch } from "./traffic-watch.ts";
 
 export interface ListeningWaitComponents {
@@ -30,38 +31,49 @@ export class ListeningWait {
     return this.#phase === "done";
   }
 
-  /** Begins the wait if it is due. Returns whether the task may count as running. It is always true with a health check. */
+  /** Begins the wait if it is due. Returns whether the task may count as running, if its health check agrees. */
   check(container: ContainerState | undefined): boolean {
     const { machine, traffic, signal, onOver, onChange } = this.#components;
     const { task, status } = machine;
     const ports = targetPortsOf(task);
-    const pid = container?.pid;
-    const isChecked = container?.health !== "none";
-    if (status.state !== "starting" || pid === undefined) return true;
-    if (isChecked && hostPortsOf(task).length === 0) return true;
+    if (status.state !== "starting" || container?.pid === undefined) return true;
+    const { pid, health } = container;
+    const isChecked = health !== "none";
+    const isAwaited = awaitsListening(task, container);
+    // A host-mode port gets clients as soon as the task listens, also before its check has passed.
+    const followsCheck = isChecked && hostPortsOf(task).length === 0;
+    if (followsCheck && !(isAwaited && health === "healthy")) return true;
     const exposedPorts = task.orchestration?.followsWorkers ? [] : exposedPortsOf(task, container);
     if (ports.length + exposedPorts.length === 0) return true;
     if (this.#phase === "none") {
       this.#phase = "waiting";
       const listening =
-        ports.length > 0
+        ports.length > 0 && !followsCheck
           ? traffic.untilServed(pid, ports, signal)
-          : traffic.untilOneServed(pid, exposedPorts, signal);
+          : traffic.untilOneServed(pid, [...ports.map(servedKey), ...exposedPorts], signal);
       void listening.then(() => {
         this.#phase = "done";
         onOver();
         if (isChecked) onChange();
       }, failHard);
     }
-    return isChecked || this.isDone;
+    return !isAwaited || this.isDone;
   }
 }
 
-/** The ports of its image, one of which shows that the task is ready. Published ports and a health check take their place. */
+/**
+ * Whether the task has to listen before it runs. A health check takes the place of that, except for the early checks of a
+ * release. Those can reach the temporary server with which a database creates its files, and which has no open port.
+ */
+function awaitsListening(task: Task, { health }: ContainerState): boolean {
+  return health === "none" || task.isOfRelease === true;
+}
+
+/** The ports of its image, one of which shows that the task is ready. Published ports take their place. */
 export function exposedPortsOf(
   task: Task,
   container: ContainerState | undefined,
 ): readonly string[] {
-  const hasNoOtherSign = container?.health === "none" && targetPortsOf(task).length === 0;
-  return (hasNoOtherSign && isOnOverlay(task) && container.exposedPorts) || [];
+  if (container === undefined || !awaitsListening(task, container)) return [];
+  return (targetPortsOf(task).length === 0 && isOnOverlay(task) && container.exposedPorts) || [];
 }

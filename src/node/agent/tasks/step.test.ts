@@ -94,7 +94,7 @@ describe("a task's next step", () => {
     [
       "runs once it is healthy",
       { state: "starting", container: { ...running, health: "healthy" } },
-      { kind: "report", state: "running", message: "started" },
+      { kind: "report", state: "running", message: "started", passedCheck: true },
     ],
     [
       "reports a failed health check",

@@ -3,6 +3,7 @@
  * forward, in the order of TASK_STATES. Both the container and the desired state move them. Modelled on SwarmKit's exec.Do,
  * with Docker's messages.
  */
+import { present } from "../../../base/data/defined.ts";
 import { isTaskStateAtLeast, isTerminal, type TaskState } from "../../../shared/cluster/objects.ts";
 import { exitError, TASK_ERRORS, UNHEALTHY } from "../../../shared/cluster/stored-texts.ts";
 import { mustStop } from "../../../shared/protocol/assignment.ts";
@@ -54,6 +55,7 @@ export type TaskStep =
       readonly unhealthy?: true;
       readonly interrupted?: true;
       readonly unchecked?: true;
+      readonly passedCheck?: true;
     }
   /** Pulls the image and creates network and container. */
   | { readonly kind: "prepare" }
@@ -132,7 +134,8 @@ function nextWhileStarting(view: TaskView): TaskStep {
   }
   if (container.health === "unhealthy") return { kind: "stop", cause: "failed check" };
   if (container.health === "starting" || !reachable || !serving) return WAIT;
-  return { kind: "report", state: "running", message: "started" };
+  const passed = present({ passedCheck: container.health === "healthy" });
+  return { kind: "report", state: "running", message: "started", ...passed };
 }
 
 function nextWhileRunning(view: TaskView): TaskStep {

@@ -40,7 +40,7 @@ export function statusAfter(
 ): TaskStatus {
   const pullError = isTaskError("localImage", status.err) ? status.err : undefined;
   const { state, message = status.message, err = pullError, ...marks } = step;
-  const { unhealthy, interrupted, unchecked } = marks;
+  const { unhealthy, interrupted, unchecked, passedCheck } = marks;
   const {
     err: _before,
     unhealthy: _unhealthy,
@@ -58,6 +58,7 @@ export function statusAfter(
       unhealthy,
       interrupted,
       unchecked,
+      passedCheck,
       containerStatus: container && containerStatusOf(container),
     }),
   };

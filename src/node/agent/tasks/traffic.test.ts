@@ -646,6 +646,19 @@ describe("a task in users' networks alone", () => {
     assert.equal(stateNow()?.state, "running");
   });
 
+  it("has to listen after a release's early check, which a database's temporary server may pass", async () => {
+    node.programs.set("t1", { exposedPorts: ["tcp/5432"], health: "starting" });
+    node.sockets = sockets([]);
+    await node.assign({ ...inner(), isOfRelease: true });
+    for (let ms = 0; ms < 2 * SERVING_MS_MAX; ms += 500) await pass(500);
+    node.engine.setHealth("t1", "healthy");
+    await pass(1_000);
+    assert.equal(stateNow()?.state, "starting");
+    node.sockets = sockets(["tcp/5432"]);
+    await pass(60);
+    assert.deepEqual([stateNow()?.state, stateNow()?.passedCheck], ["running", true]);
+  });
+
   it("keeps its connections, and reads its datagrams, at whichever port it listens on", async () => {
     node.sockets = sockets(["tcp/80"], 1);
     await node.assign(inner());

@@ -102,7 +102,7 @@ function exposedOf(ports: Json): readonly string[] | undefined {
 }
 
 /** The test `NONE` turns off the image's health check. */
-function isCheck([kind = "NONE"]: readonly string[]): boolean {
+export function isCheck([kind = "NONE"]: readonly string[]): boolean {
   return kind !== "NONE";
 }
 

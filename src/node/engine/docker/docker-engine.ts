@@ -59,6 +59,7 @@ import {
   outlineOf,
 } from "./container-state.ts";
 import { DirectoryLooks } from "./directory-looks.ts";
+import { withEarlyChecks } from "./early-checks.ts";
 import { type CallInit, EngineClient } from "./engine-client.ts";
 import { descriptionOf, loadedPluginsOf } from "./engine-description.ts";
 import { dataDirectoriesOf, disksOf } from "./engine-disks.ts";
@@ -403,7 +404,8 @@ export class DockerEngine implements Engine {
       addresses: this.#networks.addressesIn(network),
     }));
     const ordered = inOrder(networks, (name) => this.#networks.isInternal(name));
-    const config = networks.length === 0 ? requested : { ...requested, networks: ordered };
+    const timed = await withEarlyChecks(this.#client, requested);
+    const config = networks.length === 0 ? timed : { ...timed, networks: ordered };
     await this.#projectMounts.beforeCreation(config);
     const containerID = await this.#createOrAdopt(
       (await this.#hosts?.createEmpty(config)) ?? config,

@@ -69,6 +69,8 @@ export interface TaskStatus {
   readonly interrupted?: true;
   /** Set on a starting task without a health check. Others may look for it before it listens. */
   readonly unchecked?: true;
+  /** The task has passed a health check, which may be its image's, and has begun to run. */
+  readonly passedCheck?: true;
   /**
    * Target ports that also answer over IPv6, such as "tcp/80". For others, a userspace proxy forwards IPv6 clients to
    * IPv4.
@@ -173,6 +175,8 @@ export interface Task extends ObjectMeta {
   readonly spec: TaskSpec;
   /** The service's `specVersion` for this `spec`. A successor that keeps its version keeps this too. */
   readonly specVersion: Version;
+  /** A release or its undo had written the service when the task was created. Its health check then begins early. */
+  readonly isOfRelease?: true;
   /** The job's iteration. Absent in other services. */
   readonly jobIteration?: number;
   /** The service's name and labels when the task was created, so that a task can be shown without its service. */

@@ -13,6 +13,7 @@ const status: TaskStatus = {
   timestamp: "2026-01-02T03:04:05.000Z",
   state: "running",
   message: "started",
+  passedCheck: true,
   containerStatus: { containerID: "c".repeat(64), pid: 7 },
 };
 

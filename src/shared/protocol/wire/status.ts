@@ -78,7 +78,8 @@ function encodeContainer({ containerID: containerId, ...others }: ContainerStatu
 }
 
 export function decodeStatus(message: TaskStatusReport): TaskStatusUpdate {
-  const { err, container, ports, unhealthy, renewed, interrupted, unchecked, findings } = message;
+  const { err, container, ports, findings } = message;
+  const { unhealthy, renewed, interrupted, unchecked, passedCheck } = message;
   // At most one entry for each port.
   const ipv6Ports = message.ipv6Ports.slice(0, PORT_PROBLEMS_MAX).filter(isPortKey);
   const status = whole<ReportedStatus>()({
@@ -96,7 +97,7 @@ export function decodeStatus(message: TaskStatusReport): TaskStatusUpdate {
         }),
       portStatus: ports && { ports: ports.ports.map(decodePort) },
     }),
-    ...present({ unhealthy, renewed, interrupted, unchecked, ipv6Ports }),
+    ...present({ unhealthy, renewed, interrupted, unchecked, passedCheck, ipv6Ports }),
     ...defined({ findings: findings && decodeFindings(findings) }),
   });
   return { taskID: message.taskId, status };
