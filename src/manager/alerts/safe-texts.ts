@@ -44,7 +44,7 @@ const TEXTS: Readonly<Record<CauseKind, string | typeof OWN>> = {
   "node-down": OWN,
   "node-network": OWN,
   "node-kernel": OWN,
-  "earlier-run": "an earlier run has failed",
+  "earlier-run": "a job waits for an earlier run",
   "skipped-run": "a scheduled run was skipped",
   canary: OWN,
   scaling: "it cannot scale as its labels say",

@@ -72,6 +72,8 @@ export interface Cause {
   readonly changesSpec?: true;
   /** Only a user can end it, so `weft why --wait` does not wait for that. */
   readonly isLasting?: true;
+  /** Tasks wait for other tasks that are under way. The cause is a remark, which the tasks' errors show too. */
+  readonly isWait?: true;
   /** Without a fix: what was checked. */
   readonly checked?: string;
   /**
@@ -86,6 +88,9 @@ export interface Cause {
   /** The last lines of a task's log or of its health check. Only users of a manager's API may see them. */
   readonly output?: { readonly of: string; readonly lines: readonly string[] };
 }
+
+/** The fields of a wait that ends by itself, as in each deploy. */
+export const ORDINARY_WAIT = { severity: "warning", harm: "none", isWait: true } as const;
 
 type Concerned = "taskIDs" | "nodeIDs" | "ports";
 

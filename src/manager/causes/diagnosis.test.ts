@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import type { Clock } from "../../base/clock.ts";
 import { defined } from "../../base/data/defined.ts";
 import type { VolumeID } from "../../base/ids.ts";
+import { FakeClock } from "../../base/testing/fake-clock.ts";
 import { withNetworkProblems } from "../../shared/cluster/nodes/network-problems.ts";
 import type { Listening, Node, Service, Task, TaskFindings } from "../../shared/cluster/objects.ts";
 import { STATUS_MESSAGES } from "../../shared/cluster/stored-texts.ts";
@@ -33,9 +35,13 @@ function web(init: ServiceInit = {}): Service {
 async function examine(
   service: Service,
   inits: readonly TaskInit[],
-  { nodes = NODES, afterMs = 0 }: { nodes?: readonly Node[]; afterMs?: number } = {},
+  {
+    nodes = NODES,
+    afterMs = 0,
+    clock,
+  }: { nodes?: readonly Node[]; afterMs?: number; clock?: Clock } = {},
 ) {
-  const store = createMemoryStore();
+  const store = createMemoryStore(defined({ clock }));
   const { endpoint, spec } = service;
   await store.update((tx) => {
     for (const node of nodes) tx.put("node", node);
@@ -292,7 +298,7 @@ it("an update's wait shows a failing health check at once, and says so if no tas
   ]);
 });
 
-it("a long start period hides a failing health check for two minutes only", async () => {
+it("a long start period hides a failing health check for four minutes only", async () => {
   const findings = { failedCheck: { exitCode: 1, output: "" } };
   const containerSpec = { image: "web", healthcheck: { startPeriod: 3_600e9 } };
   const service = web({ task: { containerSpec } });
@@ -302,7 +308,20 @@ it("a long start period hides a failing health check for two minutes only", asyn
   const conditionAfter = async (afterMs: number) =>
     (await examine(service, tasks, { afterMs })).condition;
   assert.deepEqual(
-    [await conditionAfter(119_000), await conditionAfter(121_000)],
+    [await conditionAfter(239_000), await conditionAfter(241_000)],
+    ["starting", "warning"],
+  );
+});
+
+it("the time for first health checks begins after the wait for the image", async () => {
+  const findings = { failedCheck: { exitCode: 1, output: "" } };
+  const clock = new FakeClock();
+  const timestamp = new Date(clock.now() + 600_000).toISOString();
+  const tasks = [{ state: "starting", status: { findings, timestamp } } as const];
+  const conditionAfter = async (afterMs: number) =>
+    (await examine(web(), tasks, { afterMs, clock })).condition;
+  assert.deepEqual(
+    [await conditionAfter(614_000), await conditionAfter(616_000)],
     ["starting", "warning"],
   );
 });

@@ -26,9 +26,11 @@ const SHOWN_MAX = 3;
 /** Returns a function that gives the error of any task of the snapshot. */
 export function taskErrors(snapshot: Snapshot, nowMs: number): (task: Task) => string | undefined {
   const diagnose = diagnoser(snapshot, nowMs);
-  const causesOf = onceForEach((service: Service) =>
-    diagnose(service).causes.map((cause) => ({ cause, taskIDs: new Set(cause.taskIDs) })),
-  );
+  const causesOf = onceForEach((service: Service) => {
+    const { causes, waits } = diagnose(service);
+    const shown = [...causes, ...waits.filter(({ isWait }) => isWait)];
+    return shown.map((cause) => ({ cause, taskIDs: new Set(cause.taskIDs) }));
+  });
   return (task) => {
     const service = snapshot.get("service", task.serviceID);
     const isAway = shownPresenceOf(task, snapshot.get("node", task.nodeID ?? "")) !== "present";

@@ -2,17 +2,23 @@
 import { command } from "../../../base/text/shell-command.ts";
 import { closest } from "../../../base/text/typos.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
-import { isJob, type ServiceSpec } from "../../../shared/cluster/objects.ts";
+import { isJob, type Service, type ServiceSpec } from "../../../shared/cluster/objects.ts";
 import { stackOf } from "../../../shared/cluster/services/start-order.ts";
 import {
   type Unmet,
   unmetDependencies,
   waitingTasks,
 } from "../../orchestrator/start-order/dependencies.ts";
-import { type Cause, cause } from "../cause.ts";
-import { concerning, type Subject } from "../subject.ts";
+import { type Cause, type Condition, cause, ORDINARY_WAIT } from "../cause.ts";
+import { concerning, type Subject, subjectOf } from "../subject.ts";
+import { waitedMs } from "../tasks/task-waits.ts";
 
-export function orderCauses(subject: Subject): readonly Cause[] {
+/** The wait for a one-shot service is a problem when that has run this long. It may be a server, which never completes. */
+const ONE_SHOT_MS_MAX = 600_000;
+
+export type ConditionOf = (service: Service) => Condition;
+
+export function orderCauses(subject: Subject, conditionOf: ConditionOf): readonly Cause[] {
   const { snapshot, service } = subject;
   if (!LABELS.after.isSet(service.spec.labels)) return [];
   const waiting = waitingTasks(snapshot, service);
@@ -25,8 +31,20 @@ export function orderCauses(subject: Subject): readonly Cause[] {
       problem: `${waiting.isUpdate ? "the update" : "the task"} waits for ${awaited}`,
       fix,
       ...concerning(waiting.tasks),
+      ...(isOrdinary(subject, unmet, conditionOf) && { ...ORDINARY_WAIT, fix: "" }),
     });
   });
+}
+
+/** Whether the awaited service is under way, and has no problem. */
+function isOrdinary({ snapshot, nowMs }: Subject, unmet: Unmet, conditionOf: ConditionOf): boolean {
+  if (unmet.kind === "missing" || unmet.kind === "failed") return false;
+  const condition = conditionOf(unmet.service);
+  if (condition !== "healthy") return condition === "starting" || condition === "updating";
+  const { running } = subjectOf(snapshot, unmet.service, nowMs);
+  return (
+    isJob(unmet.service.spec) || running.some((task) => waitedMs(task, nowMs) < ONE_SHOT_MS_MAX)
+  );
 }
 
 function wordsOf(subject: Subject, unmet: Unmet): { awaited: string; fix: string } {

@@ -7,7 +7,7 @@ import { awaitsNode } from "../../../shared/cluster/tasks/failover.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { earlierRuns } from "../../orchestrator/jobs/earlier-runs.ts";
 import { isBetweenRuns } from "../../orchestrator/jobs/scheduled-runs.ts";
-import { type Cause, cause } from "../cause.ts";
+import { type Cause, cause, ORDINARY_WAIT } from "../cause.ts";
 import { failoverText } from "../nodes/absence-causes.ts";
 import { returnFix } from "../nodes/node-causes.ts";
 import { concerning, nodeOf, type Subject } from "../subject.ts";
@@ -44,6 +44,7 @@ export function runCauses(subject: Subject): readonly Cause[] {
         fix: group[0]?.fix ?? "",
         taskIDs: concerning(waiting).taskIDs,
         nodeIDs: [...new Set(group.map(({ node }) => node.id))],
+        ...(group.every(({ node }) => nodeStateOf(node).kind === "ready") && ORDINARY_WAIT),
       }),
   );
 }

@@ -8,7 +8,7 @@ import { holdsSharedFiles } from "../../../shared/cluster/tasks/failover.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { oneOffWritersBefore } from "../../orchestrator/placement/one-off-writers.ts";
 import { sharedDatabasesBefore } from "../../orchestrator/placement/volume-guard.ts";
-import type { Cause } from "../cause.ts";
+import { type Cause, ORDINARY_WAIT } from "../cause.ts";
 import { advice, update } from "../commands.ts";
 import { returnFix } from "../nodes/node-causes.ts";
 import { merged, nodeOf, type Subject, type TaskCause } from "../subject.ts";
@@ -52,7 +52,7 @@ function waitFor(subject: Subject, old: Task): TaskCause {
   if (node === undefined || !isOutOfSight(subject, old))
     return {
       kind: "volume",
-      severity: "warning",
+      ...ORDINARY_WAIT,
       problem: `the task waits for the end of ${slotName(old)}, which is stopping and still writes to its shared storage`,
       fix: "The task then starts by itself. The other one is killed after its stop grace period.",
     };

@@ -22,14 +22,15 @@ import { isHarmful } from "../judgement.ts";
 import { concerning, merged, nodeOf, type Subject } from "../subject.ts";
 import { isHopeless } from "./start-fixes.ts";
 import { type Failure, failedCheck, failureOf, outOfMemory } from "./task-failure.ts";
+import { waitedMs } from "./task-waits.ts";
 
 /** The remark on a worker's exit ends this long after its restart. */
 const EXIT_REMARK_MS = 30_000;
 
-/** Many programs fail their first health checks. That counts only after this time. */
+/** A starting task's failing health check is a problem only after this time, because many programs fail their first ones. */
 const WARM_UP_MS_MIN = 15_000;
-/** A start period may last for hours. After this time a failing check is reported nevertheless. */
-const WARM_UP_MS_MAX = 120_000;
+/** The limit of that time for a long start period. The five minutes of a deploy's wait then end with the fix, and before an alert. */
+const WARM_UP_MS_MAX = 240_000;
 
 /** Another node may have the image, so a wait ends only after this many hopeless starts. */
 const HOPELESS_STARTS = 3;
@@ -169,6 +170,7 @@ export function ailingCauses(
 function isWarmingUp(task: Task, nowMs: number): boolean {
   const startPeriodMs = millisecondsOf(task.spec.containerSpec.healthcheck?.startPeriod ?? 0);
   const warmUpMs = Math.min(Math.max(WARM_UP_MS_MIN, startPeriodMs), WARM_UP_MS_MAX);
-  const isEarly = nowMs - dueMsOf(task) < warmUpMs;
-  return task.status.state !== "running" && isEarly;
+  // The waits for an image or for another service are no part of the warm-up.
+  const startedMs = Math.min(nowMs - dueMsOf(task), waitedMs(task, nowMs));
+  return task.status.state !== "running" && startedMs < warmUpMs;
 }

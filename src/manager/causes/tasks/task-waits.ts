@@ -32,7 +32,7 @@ const STUCK_MS = 120_000;
 const LOG_SERVER_MS = 20_000;
 const CONNECTING_DRIVERS = new Set(["syslog", "fluentd", "gelf", "splunk"]);
 
-/** As "waits for its image". Undefined unless the task has waited for some seconds. */
+/** The task's wait in words, as "waits for its image". Undefined unless the task has waited for some seconds. */
 export function waitOf(task: Task, nowMs: number): string | undefined {
   const awaited = isWanted(task) ? awaitedBy(task, nowMs) : undefined;
   if (awaited === undefined) return undefined;
@@ -59,10 +59,12 @@ function awaitedBy(task: Task, nowMs: number): string | undefined {
   return isHeld ? `the removal of the label ${LABELS.hold.name}` : "an earlier task to stop";
 }
 
-/** Leaves out tasks that another cause names. An ordinary wait is a remark. */
+/** The waits of the tasks that no known problem or wait names. An ordinary wait is a remark. */
 export function waitCauses(subject: Subject, known: readonly Cause[]): readonly Cause[] {
   const { wanted, nowMs } = subject;
-  const named = new Set(known.filter(isHarmful).flatMap(({ taskIDs }) => taskIDs));
+  const named = new Set(
+    known.filter((one) => isHarmful(one) || one.isWait).flatMap(({ taskIDs }) => taskIDs),
+  );
   return [
     ...merged(wanted, (task) =>
       named.has(task.id) ? undefined : (checkWait(task) ?? waitCause(task, nowMs)),
@@ -73,7 +75,7 @@ export function waitCauses(subject: Subject, known: readonly Cause[]): readonly 
 
 const WAIT = { kind: "waiting", severity: "warning", harm: "none", fix: "" } as const;
 
-/** A slow version is never stopped, so the user has to see why its check fails. */
+/** The wait of a starting task whose health check fails, with its output. A slow version is never stopped. */
 function checkWait(task: Task): TaskCause | undefined {
   const check = task.status.state === "starting" ? failedCheck(task) : undefined;
   if (check === undefined) return undefined;
@@ -85,7 +87,7 @@ function checkWait(task: Task): TaskCause | undefined {
   };
 }
 
-/** An update that has stopped the last old task leaves the clients without one. */
+/** The remark that no task serves, because an update has stopped the last old one. */
 function outageRemarks({ snapshot, service, wanted, nowMs }: Subject): readonly Cause[] {
   const isSlow = (task: Task) =>
     task.status.state === "starting" && (checkWait(task) ?? waitOf(task, nowMs)) !== undefined;

@@ -58,7 +58,7 @@ import {
 import { stoppingWritersBefore } from "../../orchestrator/placement/volume-guard.ts";
 import { unavailability } from "../../scheduler/filters.ts";
 import type { Snapshot } from "../../store/store.ts";
-import { type Cause, cause } from "../cause.ts";
+import { type Cause, cause, ORDINARY_WAIT } from "../cause.ts";
 import { type Advice, advice } from "../commands.ts";
 import { returnOrRemovalFix } from "../nodes/node-causes.ts";
 import { removalFix } from "../nodes/node-removal.ts";
@@ -463,7 +463,7 @@ function awaitingWriter(snapshot: Snapshot, task: Task): TaskCause | undefined {
   if (writer === undefined) return undefined;
   return {
     kind: "volume",
-    severity: "warning",
+    ...ORDINARY_WAIT,
     problem: `the task waits for the end of ${slotName(writer.task)}, which is stopping and still writes to ${writer.source}`,
     fix: "The task then starts by itself. The other one is killed after its stop grace period.",
   };

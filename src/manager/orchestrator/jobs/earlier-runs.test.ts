@@ -63,13 +63,13 @@ const runs = (cluster: SimulatedCluster) =>
     .sort();
 
 /** What `weft why` says about the job. */
-function problems(cluster: SimulatedCluster): string {
+function problems(cluster: SimulatedCluster, list: "causes" | "waits" = "causes"): string {
   const snapshot = cluster.store.view();
-  const { causes } = diagnoser(
+  const diagnosis = diagnoser(
     snapshot,
     cluster.clock.now(),
   )(snapshot.list("service")[0] ?? assert.fail());
-  return causes.map(({ problem }) => problem).join(" | ");
+  return diagnosis[list].map(({ problem }) => problem).join(" | ");
 }
 
 /** The task ignores its stop signal until the test ends it. */
@@ -222,7 +222,10 @@ for (const [what, init, act] of [
     await act(cluster);
     await cluster.advance(600_000);
     assert.deepEqual(runs(cluster), ["n1"]);
-    assert.equal(problems(cluster), "the job waits for an earlier run on n1, which is stopping");
+    assert.deepEqual(
+      [problems(cluster), problems(cluster, "waits")],
+      ["", "the job waits for an earlier run on n1, which is stopping"],
+    );
     await cluster.endTask(old.id, "shutdown");
     await cluster.advance(500);
     assert.equal(runs(cluster).length, 1);
@@ -242,7 +245,10 @@ test("a deploy without a change lets the run finish, and the next one follows it
   await deploy(cluster);
   await cluster.advance(HOUR_MS);
   assert.deepEqual(running(cluster), [old]);
-  assert.match(problems(cluster), /earlier run on n1, which has the same settings and may finish$/);
+  assert.match(
+    problems(cluster, "waits"),
+    /earlier run on n1, which has the same settings and may finish$/,
+  );
   await cluster.endTask(old.id, "complete");
   assert.deepEqual(
     running(cluster).map(({ jobIteration }) => jobIteration),

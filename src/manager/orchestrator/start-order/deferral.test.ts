@@ -82,6 +82,36 @@ for (const [mode, count] of [
   });
 }
 
+test("a wait is a problem only if the awaited service is not under way, or has one", async () => {
+  await using cluster = await SimulatedCluster.of(NODES);
+  cluster.pulled.add("slow");
+  cluster.fates.set("crash", "failed");
+  const awaited: Readonly<Record<string, Init>> = {
+    pulls: { task: { containerSpec: { image: "slow" } } },
+    waits: { after: "pulls" },
+    works: { mode: JOB },
+    once: { task: NO_RESTART },
+    crashes: { mode: JOB, task: { containerSpec: { image: "crash" } } },
+    held: { labels: { "weft.hold": "true" } },
+    circles: { after: "after-circles" },
+  };
+  for (const [name, init] of Object.entries(awaited)) await create(cluster, name, init);
+  const names = [...Object.keys(awaited), "missing"];
+  for (const name of names) await create(cluster, `after-${name}`, { after: name });
+  const ordinaryAfter = async (ms: number) => {
+    await cluster.advance(ms);
+    const snapshot = cluster.store.view();
+    const diagnose = diagnoser(snapshot, cluster.clock.now());
+    return names.filter((name) => {
+      const { causes, waits } = diagnose(snapshot.get("service", `after-${name}`) ?? assert.fail());
+      assert.equal(causes.length + waits.length, 1, name);
+      return causes.length === 0;
+    });
+  };
+  assert.deepEqual(await ordinaryAfter(60_000), ["pulls", "waits", "works", "once"]);
+  assert.deepEqual(await ordinaryAfter(600_000), ["pulls", "waits", "works"]);
+});
+
 test("a name means the stack's service, and a near name is suggested", async () => {
   await using cluster = await SimulatedCluster.of(NODES);
   await create(cluster, "migrate");

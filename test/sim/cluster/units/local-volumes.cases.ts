@@ -49,7 +49,8 @@ scenario("a local volume keeps its task in an update and a new deploy", THREE, a
   hang(stage);
   await redeploy(cluster, random, "files1");
   await cluster.world.sleep(5_000);
-  assert.match((await problems(stage, first)).join(), /end of files1\.1, which is stopping/);
+  const { Services } = await cluster.ask<WhyAnswer>(first, "GET", "/weft/why?service=files1");
+  assert.match(Services[0]?.Waits?.join() ?? "", /end of files1\.1, which is stopping/);
   await converge();
   assert.deepEqual([nodeOf(stage, "files1"), await problems(stage, first)], [home, []]);
 });

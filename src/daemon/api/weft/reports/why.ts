@@ -69,7 +69,7 @@ export function whyOf(
           Restarts: restarts,
           ...defined({ Scaling: scalingLines(service) }),
           Causes: causes.map(encode),
-          ...present({ Remarks: remarks, Waits: waits }),
+          ...present({ Remarks: remarks, Waits: waits.map(({ problem }) => problem) }),
           ...defined({
             Advice: advice.size > 0 ? Object.fromEntries(advice) : undefined,
             Rollback: rollbackOf(service),
