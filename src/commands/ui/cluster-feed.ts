@@ -4,6 +4,7 @@
  */
 
 import type { Clock, Timer } from "../../base/clock.ts";
+import { defined } from "../../base/data/defined.ts";
 import { messageOf } from "../../base/errors.ts";
 import type { OverviewAnswer } from "../../daemon/api/weft/reports/overview-answer.ts";
 import type { StatsAnswer } from "../../daemon/api/weft/reports/stats-answer.ts";
@@ -122,7 +123,8 @@ export class ClusterFeed {
       ...differing("services", before.services, now.services),
       ...differing("tasks", before.tasks, now.tasks),
       ...differing("releases", before.releases, now.releases),
-      ...(JSON.stringify(before.marks) === JSON.stringify(now.marks) ? {} : { marks: now.marks }),
+      ...replaced("upkeep", before, now),
+      ...replaced("marks", before, now),
       silentNodes: now.silentNodes,
       carried: isKnown ? carriedSince(earlier, counters) : null,
     };
@@ -161,8 +163,25 @@ function differing<Name extends "nodes" | "services" | "tasks" | "releases">(
   return changes === undefined ? {} : { [name]: changes };
 }
 
+/** The whole field, if it has changed. */
+function replaced(name: "upkeep" | "marks", before: UIState, after: UIState): Partial<UIChange> {
+  return JSON.stringify(before[name]) === JSON.stringify(after[name])
+    ? {}
+    : { [name]: after[name] };
+}
+
 function stateOf(overview: OverviewAnswer, showsLogs: boolean): UIState {
-  const { At, Nodes, Services, Tasks, Releases = {}, Marks, Traffic } = overview;
+  const {
+    At,
+    Nodes,
+    Services,
+    Tasks,
+    Releases = {},
+    Maintenance = [],
+    Snapshots,
+    Marks,
+    Traffic,
+  } = overview;
   return {
     at: At,
     openedAt: At,
@@ -170,6 +189,7 @@ function stateOf(overview: OverviewAnswer, showsLogs: boolean): UIState {
     services: byID(Services),
     tasks: byID(Tasks),
     releases: Releases,
+    upkeep: { maintenance: Maintenance, ...defined({ snapshots: Snapshots }) },
     marks: Marks,
     silentNodes: Nodes.map(({ ID }) => ID).filter((id) => !(id in Traffic)),
     steps: isComplete(Traffic, overview) ? stepsOf(overview) : [],
@@ -183,7 +203,7 @@ function isComplete(counters: Counters, { Nodes }: OverviewAnswer): boolean {
   return Nodes.every(({ ID, State }) => ID in counters || State === "down");
 }
 
-/** The history leaves out steps without traffic. Before its first step, the daemons may not have run. */
+/** The history's steps, and those without traffic, which it leaves out. Before its first step, the daemons may not have run. */
 function stepsOf({ At, History = [] }: OverviewAnswer): readonly TrafficStep[] {
   const byTime = new Map(History.map((step) => [step.At, step.Ports]));
   const steps: TrafficStep[] = [];

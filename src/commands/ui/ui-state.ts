@@ -5,6 +5,7 @@ import type {
   OverviewNode,
   OverviewRelease,
   OverviewService,
+  OverviewSnapshots,
   OverviewTask,
 } from "../../daemon/api/weft/reports/overview-answer.ts";
 import type { StatsAnswer, Usage } from "../../daemon/api/weft/reports/stats-answer.ts";
@@ -25,15 +26,23 @@ export interface TrafficStep {
   readonly ports: ByID<Carried>;
 }
 
-/** Its causes have log lines if the page may show logs. */
+/** A service of the page. Its causes have log lines if the page may show logs. */
 export interface UIService extends OverviewService {
   readonly Causes: readonly WhyCause[];
 }
 
-/** One line of text for each item. */
+/** The settings that a service's panel shows, with one line of text for each item. */
 export type ServiceSetup = Readonly<
   Record<"networks" | "mounts" | "constraints" | "certificates" | "clients", readonly string[]>
 >;
+
+/** The maintenance and the snapshots of the cluster. */
+export interface Upkeep {
+  /** The names of the stacks in maintenance. */
+  readonly maintenance: readonly string[];
+  /** Absent while snapshots are disabled. */
+  readonly snapshots?: OverviewSnapshots;
+}
 
 export interface UIState {
   readonly at: number;
@@ -44,12 +53,13 @@ export interface UIState {
   readonly tasks: ByID<OverviewTask>;
   /** By the stack's name. */
   readonly releases: ByID<OverviewRelease>;
+  readonly upkeep: Upkeep;
   readonly marks: readonly OverviewMark[];
   /** The IDs of the nodes that did not answer the last request for their traffic. */
   readonly silentNodes: readonly string[];
-  /** A time without a step is unknown. */
+  /** The traffic of the last 15 minutes. A time without a step is unknown. */
   readonly steps: readonly TrafficStep[];
-  /** Per second, by port. Null while the traffic is unknown. */
+  /** The traffic per second, by port. Null while the traffic is unknown. */
   readonly rates: ByID<Carried> | null;
   /** False with `--no-logs`. */
   readonly showsLogs: boolean;
@@ -62,6 +72,7 @@ export interface UIChange {
   readonly services?: ByID<UIService | null>;
   readonly tasks?: ByID<OverviewTask | null>;
   readonly releases?: ByID<OverviewRelease | null>;
+  readonly upkeep?: Upkeep;
   readonly marks?: readonly OverviewMark[];
   readonly silentNodes: readonly string[];
   /** Traffic of the ports since the last change. Null if it is unknown. */
@@ -121,6 +132,7 @@ export function applyChange(state: UIState, change: UIChange): UIState {
     services: patched(state.services, change.services),
     tasks: patched(state.tasks, change.tasks),
     releases: patched(state.releases, change.releases),
+    upkeep: change.upkeep ?? state.upkeep,
     marks: change.marks ?? state.marks,
     steps: carried === null ? state.steps : withCarried(state.steps, at, countedMs, carried),
     rates: carried && smoothed(state.rates ?? {}, carried, Math.max(0.5, countedMs / 1_000)),
@@ -146,7 +158,7 @@ function smoothed(rates: ByID<Carried>, carried: ByID<Carried>, seconds: number)
   return next;
 }
 
-/** The same object when nothing differs, so that the page draws only what changed. */
+/** Applies the changes. Without any it returns the same object, so that the page draws only what changed. */
 function patched<T>(all: ByID<T>, changes: ByID<T | null> | undefined): ByID<T> {
   if (changes === undefined) return all;
   const next = { ...all };

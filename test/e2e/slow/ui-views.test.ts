@@ -151,6 +151,8 @@ describe("the live page's views", { skip: browserUnavailable() ?? false }, () =>
     daemon.print("flood", 5_000);
     await logSays(/The page is \d+ s behind/);
     await logSays("Following.");
+    [daemon.nodes, daemon.tasks] = [daemon.nodes.slice(0, 1), daemon.tasks.slice(0, 1)];
+    await logSays("Lines are missing: no answer from n2.");
     daemon.services = SERVICES.slice(1);
     await logSays("The service was removed.");
     await page.keyboard.press("Escape");
@@ -253,10 +255,14 @@ describe("the live page's views", { skip: browserUnavailable() ?? false }, () =>
     await row("worker1").waitFor();
     await page.getByLabel("Node n2").getByText("Close").click();
     await at("#/");
+    await page.getByLabel("Show").focus();
     await page.keyboard.type("/shop_w");
     await row("worker1").waitFor({ state: "detached" });
     await page.keyboard.press("Enter");
     await page.getByLabel("Service shop_web").waitFor();
+    await page.locator("aside dt").first().click();
+    await page.keyboard.press("ArrowDown");
+    assert.equal(await page.locator("aside .content:focus").count(), 1);
     await page.keyboard.press("l");
     await logSays("Following.");
     await page.keyboard.press("Escape");
@@ -293,7 +299,7 @@ describe("the live page's views", { skip: browserUnavailable() ?? false }, () =>
     assert.ok(width > 300, `the box is ${width} px wide`);
   });
 
-  test("a stack's heading has its newest release, with the result and the time", async () => {
+  test("the page has a stack's newest release and its maintenance, and the age of the last snapshot", async () => {
     const Since = new Date(daemon.now() - 3 * 3_600_000).toISOString();
     daemon.releases = { shop: { Number: 7, Result: "good", Since, Running: 7 } };
     await page.goto(address);
@@ -304,7 +310,10 @@ describe("the live page's views", { skip: browserUnavailable() ?? false }, () =>
     await heading("shop")
       .filter({ hasText: "release 8 failed, 3 h ago · release 7 runs" })
       .waitFor();
-    assert.doesNotMatch((await heading(STACK).textContent()) ?? "", /release/);
+    daemon.upkeep = { Maintenance: ["shop"], Snapshots: { CompleteAt: Date.parse(Since) } };
+    await heading("shop").getByText("in maintenance").waitFor();
+    await page.getByText(/1 stack in maintenance.*last complete snapshot 3 h ago/).waitFor();
+    assert.doesNotMatch((await heading(STACK).textContent()) ?? "", /release|maintenance/);
   });
 
   test("with --no-logs, the page offers no log", async () => {

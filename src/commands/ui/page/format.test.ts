@@ -4,10 +4,12 @@ import { command, commandLine } from "../../../base/text/shell-command.ts";
 import { aService } from "../testing/ui-objects.ts";
 import {
   bytesText,
+  conditionText,
   cpuText,
   memoryText,
   portsText,
   rateText,
+  releaseText,
   splitAtCommands,
   tasksText,
 } from "./format.ts";
@@ -37,6 +39,22 @@ test("one port of two protocols reads as two, and a job counts its completed tas
   assert.equal(portsText(aService("dns", { Ports: [port("tcp"), port("udp")] })), "53, 53/udp");
   const Job = { Completed: 3, Failed: 0, Total: 3 };
   assert.equal(tasksText(aService("job", { Running: 0, Job })), "3/3");
+});
+
+test("a job that works is running, and counts its running tasks", () => {
+  const job = aService("job", { Mode: "job", Job: { Completed: 0, Failed: 0, Total: 1 } });
+  assert.equal(`${conditionText(job)} ${tasksText(job)}`, "running 1/1");
+});
+
+test("a rollback names the release whose versions it has brought back", () => {
+  const release = {
+    Number: 3,
+    Result: "good",
+    Repeats: 1,
+    Running: 3,
+    Since: "1970-01-01",
+  } as const;
+  assert.equal(releaseText(release, 5_000), "release 3 (rollback to 1) good, 5 s ago");
 });
 
 test("a fix's commands are found beside apostrophes", () => {

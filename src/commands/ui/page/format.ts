@@ -2,6 +2,7 @@
 import type {
   OverviewRelease,
   OverviewService,
+  OverviewSnapshots,
 } from "../../../daemon/api/weft/reports/overview-answer.ts";
 
 const COLLATOR = new Intl.Collator("en", { numeric: true });
@@ -15,7 +16,7 @@ export function bytesText(bytes: number): string {
   return scaledText(bytes, 1_000, ["B", "kB", "MB", "GB", "TB"]);
 }
 
-/** In the units of `docker stats`. A figure that was not measured is empty. */
+/** An amount of memory in the units of `docker stats`. A figure that was not measured is empty. */
 export function memoryText(bytes: number | undefined): string {
   return bytes === undefined ? "" : scaledText(bytes, 1_024, ["B", "KiB", "MiB", "GiB", "TiB"]);
 }
@@ -38,7 +39,7 @@ function scaledText(amount: number, factor: number, units: readonly string[]): s
   return `${value >= 100 || unit === 0 ? Math.round(value) : value.toFixed(1)} ${units[unit]}`;
 }
 
-/** 100 % is one core. A figure that was not measured is empty. */
+/** A CPU load, where 100 % is one core. A figure that was not measured is empty. */
 export function cpuText(percent: number | undefined): string {
   return percent === undefined ? "" : `${percent.toFixed(percent < 10 ? 1 : 0)} %`;
 }
@@ -78,7 +79,7 @@ export function splitAtCommands(fix: string): readonly string[] {
   return fix.split(/'((?:docker|weft) (?:\$'[^']*'|\$(?!')|[^'$])+)'/);
 }
 
-/** As "shop.example.com, 8080, 53/udp". TCP is the default. */
+/** The host names and published ports, as "shop.example.com, 8080, 53/udp". TCP is the default. */
 export function portsText({ Ports, Routes = [] }: OverviewService, routesMax = Infinity): string {
   const ports = Ports.map(({ PublishedPort, Protocol }) =>
     Protocol === "tcp" ? PublishedPort : `${PublishedPort}/${Protocol}`,
@@ -87,29 +88,42 @@ export function portsText({ Ports, Routes = [] }: OverviewService, routesMax = I
   return [...Routes.slice(0, routesMax), ...more, ...ports].join(", ");
 }
 
-/** Running and wanted tasks, or a job's completed and wanted ones. */
-export function tasksText({ Job, Running, Desired }: OverviewService): string {
-  return Job === undefined ? `${Running}/${Desired}` : `${Job.Completed}/${Job.Total}`;
+/** The service's condition in one word. A job that works is "running". */
+export function conditionText({ Mode, Condition }: OverviewService): string {
+  return Mode === "job" && Condition === "healthy" ? "running" : Condition;
 }
 
-/** Without the registry and the path, which are the same for most of a cluster's images. */
+/** Running and wanted tasks. For a job without a running task, the completed and wanted ones. */
+export function tasksText({ Job, Running, Desired }: OverviewService): string {
+  if (Job === undefined) return `${Running}/${Desired}`;
+  return Running > 0 ? `${Running}/${Job.Total - Job.Completed}` : `${Job.Completed}/${Job.Total}`;
+}
+
+/** The image's name without the registry and the path, which are the same for most of a cluster's images. */
 export function imageText(image: string): string {
   return image.slice(image.lastIndexOf("/") + 1);
 }
 
-/** As "release 8 failed, 3 min ago · release 7 runs". */
+/** A stack's newest release, as "release 8 failed, 3 min ago · release 7 runs". */
 export function releaseText(
-  { Number, Result, Since, Running }: OverviewRelease,
+  { Number, Result, Repeats, Since, Running }: OverviewRelease,
   now: number,
 ): string {
   const age = agoText(Date.parse(Since), now);
-  if (Result === "under way") return `release ${Number} under way for ${age}`;
-  const text = `release ${Number} ${Result}, ${age} ago`;
+  const name = `release ${Number}${Repeats === undefined ? "" : ` (rollback to ${Repeats})`}`;
+  if (Result === "under way") return `${name} under way for ${age}`;
+  const text = `${name} ${Result}, ${age} ago`;
   if (Running === Number) return text;
   return `${text} · ${Running === undefined ? "services differ from it" : `release ${Running} runs`}`;
 }
 
-/** An update's message includes its state, as in "update in progress". */
+export function snapshotText({ CompleteAt }: OverviewSnapshots, now: number): string {
+  return CompleteAt === undefined
+    ? "no complete snapshot yet"
+    : `last complete snapshot ${agoText(CompleteAt, now)} ago`;
+}
+
+/** The state of an update. Its message includes that, as in "update in progress". */
 export function updateText({ State, Message }: NonNullable<OverviewService["Update"]>): string {
   return Message || State.replaceAll("_", " ");
 }

@@ -1,4 +1,4 @@
-/** The page's keys. They work wherever the focus is, except in a list of choices and in a log. */
+/** The page's keys. They work everywhere but in a log. A list of choices and the panel keep the keys that they need. */
 import { useEffect, useRef } from "preact/hooks";
 import type { UIState } from "../ui-state.ts";
 import { newestTaskWithLog, tasksOfService } from "./looks.ts";
@@ -17,12 +17,18 @@ export function useKeys(targets: KeyTargets): void {
   useEffect(() => {
     const onKey = (event: KeyboardEvent) => {
       if (event.ctrlKey || event.metaKey || event.altKey) return;
-      if (event.target instanceof HTMLSelectElement) return;
+      if (isForTarget(event)) return;
       if (handled(event, latest.current)) event.preventDefault();
     };
     addEventListener("keydown", onKey);
     return () => removeEventListener("keydown", onKey);
   }, []);
+}
+
+/** Whether the focused element uses the key: the arrows scroll the panel, and arrows and letters change a filter. */
+function isForTarget({ key, target }: KeyboardEvent): boolean {
+  if (target instanceof HTMLSelectElement) return key !== "/" && key !== "Escape";
+  return key.startsWith("Arrow") && target instanceof Element && target.closest("aside") !== null;
 }
 
 function handled({ key }: KeyboardEvent, { state, listedIDs }: KeyTargets): boolean {

@@ -3,9 +3,9 @@
 import { memo } from "preact/compat";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { commandLine } from "../../../base/text/shell-command.ts";
-import type { LogLine, LogMessage, UIState } from "../ui-state.ts";
+import type { ByID, LogLine, LogMessage, UIState } from "../ui-state.ts";
 import { clockText } from "./format.ts";
-import { type LogView, logAfter, logStatus, NO_LOG } from "./log-view.ts";
+import { type LogView, logAfter, logStatus, NO_LOG, sourcesAfter } from "./log-view.ts";
 import { lookOf, taskName } from "./looks.ts";
 import { openStream, RETRY_MS } from "./open-stream.ts";
 import { ALL_TASKS } from "./route.ts";
@@ -34,6 +34,8 @@ export function LogDialog({ serviceID, taskID, state, isOutdated, onClose }: Log
   );
   const isBehind = useIsBehind(log);
   const subject = { serviceID, taskID: isAll ? undefined : taskID, state, isOutdated, isBehind };
+  const sources = useRef<ByID<string>>({});
+  sources.current = sourcesAfter(sources.current, subject);
   const service = state.services[serviceID]?.Name ?? serviceID;
   const title = isAll ? `${service}, all tasks` : `Task ${taskID.slice(0, 12)}`;
   const dialog = useRef<HTMLDialogElement>(null);
@@ -60,7 +62,7 @@ export function LogDialog({ serviceID, taskID, state, isOutdated, onClose }: Log
       </header>
       <Lines log={log} tasks={state.tasks} nodes={state.nodes} />
       <footer aria-live="polite">
-        {logStatus(log, subject)}
+        {logStatus(log, subject, sources.current)}
         <code>{commandLine("docker", "service", "logs", isAll ? service : taskID)}</code>
       </footer>
     </dialog>

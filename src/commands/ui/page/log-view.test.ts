@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { LogMessage } from "../ui-state.ts";
-import { LINES_KEPT, logAfter, NO_LOG } from "./log-view.ts";
+import { aNode, aService, aTask, stateWith } from "../testing/ui-objects.ts";
+import type { LogMessage, UIState } from "../ui-state.ts";
+import { LINES_KEPT, logAfter, logStatus, NO_LOG, sourcesAfter } from "./log-view.ts";
 
 test("a log keeps its newest lines, and the reason for its end", () => {
   const lines = Array.from(
@@ -30,4 +31,28 @@ test("the lines of several tasks are in the order of their times", () => {
     logAfter(NO_LOG, messages).lines.map(({ time }) => time),
     ["1", "2", "3", "4", ""],
   );
+});
+
+test("a log lacks the lines of a removed node, also after the cluster has forgotten its task", () => {
+  const [web, task] = [aService("web"), aTask("a", { NodeID: "id" })];
+  const node = aNode("id", { Hostname: "n2" });
+  const statuses = (...states: readonly UIState[]) => {
+    let sources = {};
+    return states.map((state) => {
+      const subject = { serviceID: "web", taskID: "a", state, isOutdated: false, isBehind: false };
+      sources = sourcesAfter(sources, subject);
+      return logStatus({ ...NO_LOG, isOpen: true }, subject, sources);
+    });
+  };
+  const [running, missing] = [stateWith(web, node, task), "Lines are missing: no answer from n2."];
+  assert.deepEqual(statuses(running, stateWith(web, task), stateWith(web)), [
+    "Following.",
+    missing,
+    missing,
+  ]);
+  assert.deepEqual(statuses(running, stateWith(web)), ["Following.", missing]);
+  assert.deepEqual(statuses(running, stateWith(web, node), stateWith(web)).slice(1), [
+    "The task has ended.",
+    "The task has ended.",
+  ]);
 });

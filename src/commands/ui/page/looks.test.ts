@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { OverviewTask } from "../../../daemon/api/weft/reports/overview-answer.ts";
 import { aCause, aNode, aService, aTask, stateWith } from "../testing/ui-objects.ts";
-import { lookOf, tasksOfService, toneOfService } from "./looks.ts";
+import { lookOf, marksOfService, tasksOfService, toneOfService } from "./looks.ts";
 import { mappedNodes } from "./node-list.ts";
 
 const STATE = stateWith(
@@ -59,4 +59,20 @@ test("a scheduled job gets its tick only after a run", () => {
   const waiting = aService("backup", { Condition: "scheduled" });
   assert.equal(toneOfService(waiting), "idle");
   assert.equal(toneOfService({ ...waiting, Job: { Completed: 1, Failed: 0, Total: 1 } }), "done");
+});
+
+test("a node's card has a mark for a task of 'weft run'", () => {
+  const OneOffs = [{ ID: "a", ServiceID: "web", Name: "web-run-a", State: "running" }];
+  assert.partialDeepStrictEqual(mappedNodes(stateWith(aNode("n1", { OneOffs })), "")[0]?.tasks, [
+    { name: "web-run-a", tone: "good", serviceID: "web", isOneOff: true },
+  ]);
+});
+
+test("a service's panel has the events of its own nodes only", () => {
+  const marks = ["n1", "n2", "web", "db"].map(
+    (ID) => ({ At: 0, ID, Name: ID, Kind: ID[0] === "n" ? "node" : "service", State: "" }) as const,
+  );
+  const idsOf = (id: string) =>
+    marksOfService(id, { ...stateWith(aTask("a")), marks }).map(({ ID }) => ID);
+  assert.deepEqual([idsOf("web"), idsOf("db")], [["n1", "web"], ["db"]]);
 });

@@ -1,5 +1,6 @@
 /** How services and tasks are shown. Each has a word, and a tone with a colour and a shape of its own. Pure. */
 import type {
+  OverviewMark,
   OverviewService,
   OverviewTask,
 } from "../../../daemon/api/weft/reports/overview-answer.ts";
@@ -59,7 +60,7 @@ export function lookOf(task: OverviewTask, { nodes, services }: UIState): TaskLo
   return { tone: cause?.Severity ?? (State === "running" ? "good" : "changing"), word };
 }
 
-/** As "web.1". A global service's task has only its service's name. */
+/** The task's name, as "web.1". A task of a global service or a job has only its service's name. */
 export function taskName({ ServiceID, Slot }: OverviewTask, { services }: UIState): string {
   return `${services[ServiceID]?.Name ?? "removed"}${Slot === undefined ? "" : `.${Slot}`}`;
 }
@@ -71,7 +72,7 @@ export function hasLog({ State, NodeID, Lost }: OverviewTask): boolean {
   return NodeID !== "" && !Lost && STARTED_STATES.has(State);
 }
 
-/** Prefers a failed task, whose last lines explain more than the first lines of its successor. */
+/** The task whose log the page offers. It prefers a failed one, whose last lines explain more than the first lines of its successor. */
 export function newestTaskWithLog(tasks: readonly OverviewTask[]): OverviewTask | undefined {
   const isFailed = ({ State }: OverviewTask) => Number(State === "failed");
   return tasks
@@ -96,11 +97,23 @@ export function tasksOfService(serviceID: string, state: UIState): readonly Over
   ];
 }
 
-/** The names of the nodes among these that send no traffic counts and no log lines. */
-export function silentHosts(nodeIDs: readonly string[], state: UIState): readonly string[] {
-  return Object.values(state.nodes)
-    .filter(({ ID }) => nodeIDs.includes(ID))
-    .filter(({ ID, State }) => State !== "ready" || state.silentNodes.includes(ID))
+/** The service's updates, and the failures and returns of its tasks' nodes. */
+export function marksOfService(serviceID: string, state: UIState): readonly OverviewMark[] {
+  const tasks = Object.values(state.tasks).filter(({ ServiceID }) => ServiceID === serviceID);
+  const ids = new Set([serviceID, ...tasks.map(({ NodeID }) => NodeID)]);
+  return state.marks.filter(({ ID }) => ids.has(ID));
+}
+
+/** Whether the node sends no traffic counts and no log lines. A removed node sends none. */
+export function isSilent(nodeID: string, { nodes, silentNodes }: UIState): boolean {
+  return nodes[nodeID]?.State !== "ready" || silentNodes.includes(nodeID);
+}
+
+/** The names of the silent nodes that are not down. */
+export function silentHosts({ nodes, silentNodes }: UIState): readonly string[] {
+  return silentNodes
+    .flatMap((id) => nodes[id] ?? [])
+    .filter(({ State }) => State !== "down")
     .map(({ Hostname }) => Hostname)
     .sort(inOrder);
 }

@@ -17,9 +17,11 @@ export interface MappedTask extends TaskLook {
   readonly id: string;
   readonly serviceID: string;
   readonly name: string;
+  /** It is a task of `weft run`. */
+  readonly isOneOff: boolean;
 }
 
-/** Nodes with problems come first. A search that finds no node is one for a service, and leaves all nodes in view. */
+/** The nodes that the search finds, those with problems first. A search that finds no node is one for a service, and leaves all nodes in view. */
 export function mappedNodes(state: UIState, text: string): readonly MappedNode[] {
   const tasksByNode = Map.groupBy(
     Object.values(state.tasks).filter((task) => !hasEnded(task)),
@@ -32,18 +34,34 @@ export function mappedNodes(state: UIState, text: string): readonly MappedNode[]
     );
   const all = Object.values(state.nodes);
   const mapped = (all.some(isFound) ? all.filter(isFound) : all).map((node): MappedNode => {
-    const tasks = (tasksByNode.get(node.ID) ?? []).map((task) => ({
-      ...lookOf(task, state),
-      id: task.ID,
-      serviceID: task.ServiceID,
-      name: taskName(task, state),
-    }));
+    const tasks = (tasksByNode.get(node.ID) ?? []).map(
+      (task): MappedTask => ({
+        ...lookOf(task, state),
+        id: task.ID,
+        serviceID: task.ServiceID,
+        name: taskName(task, state),
+        isOneOff: false,
+      }),
+    );
+    tasks.push(...oneOffsOf(node));
     tasks.sort((a, b) => worstFirst(a.tone, b.tone) || inOrder(a.name, b.name));
     return { node, tone: toneOfNode(node), tasks };
   });
   return mapped.sort(
     (a, b) => worstFirst(a.tone, b.tone) || inOrder(a.node.Hostname, b.node.Hostname),
   );
+}
+
+function oneOffsOf({ OneOffs = [], State: nodeState }: OverviewNode): readonly MappedTask[] {
+  return OneOffs.map(({ ID, ServiceID, Name, State }) => {
+    const look: TaskLook =
+      nodeState === "down"
+        ? { tone: "unknown", word: "lost" }
+        : State === "running"
+          ? { tone: "good", word: State }
+          : { tone: "changing", word: "starting" };
+    return { ...look, id: ID, serviceID: ServiceID, name: Name, isOneOff: true };
+  });
 }
 
 export function toneOfNode(node: OverviewNode): Tone {

@@ -112,11 +112,17 @@ function Space({
   );
 }
 
-/** The marks are no stops for Tab. The list of services leads to the same tasks. */
+/** A task's mark, as a link to its service. Tab skips it, because the list of services leads to the same tasks. */
 const TaskMark = memo(function TaskMark(task: MappedTask & { readonly isChosen: boolean }) {
   const label = `${task.name}: ${task.word}`;
   return (
-    <a href={linkTo(task.serviceID)} title={label} tabIndex={-1} aria-current={task.isChosen}>
+    <a
+      href={linkTo(task.serviceID)}
+      title={label}
+      class={task.isOneOff ? "one-off" : undefined}
+      tabIndex={-1}
+      aria-current={task.isChosen}
+    >
       <ToneMark tone={task.tone} label={label} />
     </a>
   );

@@ -30,12 +30,15 @@ export function Panel({ kind, name, tone, word, action, children }: PanelProps) 
           Close
         </a>
       </header>
-      <div class="content">{children}</div>
+      {/* A click gives it the focus, so that the arrow keys scroll it. */}
+      <div class="content" tabIndex={-1}>
+        {children}
+      </div>
     </aside>
   );
 }
 
-/** Leaves out empty facts. A fact may have several lines. */
+/** A list of named facts, without the empty ones. A fact may have several lines. */
 export function FactList({
   facts,
 }: {

@@ -20,7 +20,7 @@ export interface Problem
   readonly taskID: string | undefined;
 }
 
-/** Failures come before warnings, and nodes before services, because a node's fault often causes theirs. */
+/** All problems: failures before warnings, and nodes before services, because a node's fault often causes theirs. */
 export function problemsOf(state: UIState): readonly Problem[] {
   const all = [
     ...Object.values(state.nodes).flatMap(problemsOfNode),
@@ -71,7 +71,7 @@ export interface Health {
   readonly text: string;
 }
 
-/** All is well only if the state is current, and every service is known to be as it should. */
+/** The cluster's health. All is well only if the state is current, and every service is known to be as it should. */
 export function healthOf({ state, outdated }: ClusterView, problems: readonly Problem[]): Health {
   if (state === undefined) {
     return { tone: "unknown", text: outdated === undefined ? "Connecting…" : "No connection" };
@@ -85,5 +85,7 @@ export function healthOf({ state, outdated }: ClusterView, problems: readonly Pr
   if (tones.includes("unknown")) return { tone: "unknown", text: "Health unknown" };
   const changing = tones.filter((tone) => tone === "changing").length;
   if (changing > 0) return { tone: "changing", text: `${countText(changing, "service")} changing` };
+  const { length } = state.upkeep.maintenance;
+  if (length > 0) return { tone: "idle", text: `${countText(length, "stack")} in maintenance` };
   return { tone: "good", text: "All is well" };
 }

@@ -4,6 +4,7 @@ import type { OverviewService } from "../../../daemon/api/weft/reports/overview-
 import { latencyText, requestKey, statusText } from "../request-counts.ts";
 import type { UIState } from "../ui-state.ts";
 import { rateText } from "./format.ts";
+import { marksOfService } from "./looks.ts";
 import { FactList } from "./panel.tsx";
 import { TrafficChart } from "./traffic-chart.tsx";
 
@@ -18,7 +19,7 @@ export interface RequestChartsProps {
 export function RequestCharts({ service: { ID }, state }: RequestChartsProps) {
   const { at: now, steps, openedAt: since } = state;
   const recent = steps.filter(({ at }) => at > now - RECENT_MS);
-  const marks = state.marks.filter((mark) => mark.Kind === "node" || mark.ID === ID);
+  const marks = marksOfService(ID, state);
   const shared = { now, steps, since, marks, field: 0, format: rateText } as const;
   const failed = [requestKey(ID, "5xx")];
   return (
@@ -26,8 +27,8 @@ export function RequestCharts({ service: { ID }, state }: RequestChartsProps) {
       <h3>Requests in the last minute</h3>
       <FactList
         facts={{
-          Status: statusText(ID, recent) || (state.rates === null ? "unknown" : "none"),
-          Latency: latencyText(ID, recent) || (state.rates === null ? "unknown" : "no response"),
+          Status: statusText(ID, recent) || (state.rates === null ? "unknown" : "no requests"),
+          Latency: latencyText(ID, recent),
         }}
       />
       <h3>Requests since the page was opened</h3>

@@ -3,8 +3,8 @@
 import type { ClusterUsage, ServiceSetup, UIService, UIState } from "../ui-state.ts";
 import { useAnswer } from "./ask-server.ts";
 import { FlowTable } from "./flow-table.tsx";
-import { agoText, bytesText, countText, rateText, updateText } from "./format.ts";
-import { silentHosts, tasksOfService, toneOfService } from "./looks.ts";
+import { agoText, bytesText, conditionText, countText, rateText, updateText } from "./format.ts";
+import { marksOfService, silentHosts, tasksOfService, toneOfService } from "./looks.ts";
 import { FactList, Panel } from "./panel.tsx";
 import { ProblemList } from "./problem-list.tsx";
 import { problemsOfService } from "./problems.ts";
@@ -31,7 +31,13 @@ export function ServiceDetail({ service, state, usage }: ServiceDetailProps) {
     </a>
   );
   return (
-    <Panel kind="Service" name={service.Name} tone={tone} word={service.Condition} action={action}>
+    <Panel
+      kind="Service"
+      name={service.Name}
+      tone={tone}
+      word={conditionText(service)}
+      action={action}
+    >
       <ProblemList problems={problemsOfService(service, state)} isNamed={false} />
       <Facts service={service} />
       <TaskTable tasks={tasks} state={state} usage={usage} />
@@ -82,13 +88,10 @@ function Facts({ service }: Pick<ServiceDetailProps, "service">) {
 
 function Charts({ service, state }: Omit<ServiceDetailProps, "usage">) {
   const ports = service.Ports.map(portKeyOf);
-  const marks = state.marks.filter(({ Kind, ID }) => Kind === "node" || ID === service.ID);
+  const marks = marksOfService(service.ID, state);
   const traffic = { marks, now: state.at, ports, steps: state.steps };
   const hasTraffic = ports.length > 0 || service.Routes !== undefined;
-  const silent = silentHosts(
-    state.silentNodes.filter((id) => state.nodes[id]?.State !== "down"),
-    state,
-  );
+  const silent = silentHosts(state);
   if (!hasTraffic && marks.length === 0) return null;
   return (
     <section>

@@ -20,7 +20,7 @@ const STATE = {
     aNode("n10"),
     aNode("n2", { State: "down", Causes: [aCause("heartbeat failure")] }),
     aTask("a", { ServiceID: "db" }),
-    aTask("b", { ServiceID: "web2", NodeID: "n10" }),
+    aTask("b", { ServiceID: "web2", Slot: 3, NodeID: "n10" }),
     aTask("c", { ServiceID: "web10", State: "shutdown" }),
     aTask("d", { ServiceID: "graphs", State: "starting" }),
   ),
@@ -58,6 +58,9 @@ test("services are found by name, stack, image, port, node and state", () => {
   assert.equal(list({ text: "monitor" }), "monitoring(graphs)");
   assert.equal(list({ text: "/udp" }), "(db)");
   assert.equal(list({ text: "node:n1" }), "monitoring(graphs) (db)");
+  assert.equal(list({ text: "N1" }), "monitoring(graphs) (db)");
+  assert.equal(list({ text: "web2.3" }), "shop(web2)");
+  assert.equal(list({ text: "web2.3.b" }), "shop(web2)");
   assert.equal(list({ text: "node:22" }), "monitoring(graphs)");
   assert.equal(list({ shown: "with problems" }), "shop(web2)");
   assert.equal(list({ shown: "updating" }), "(db)");

@@ -1,11 +1,14 @@
 /** Which services the page lists, and in which order. Pure. */
 
-import type { OverviewService } from "../../../daemon/api/weft/reports/overview-answer.ts";
+import type {
+  OverviewService,
+  OverviewTask,
+} from "../../../daemon/api/weft/reports/overview-answer.ts";
 import { requestKey } from "../request-counts.ts";
 import type { Carried, ClusterUsage, UIState } from "../ui-state.ts";
 import { inOrder } from "./format.ts";
 import type { ListChoice } from "./list-choice.ts";
-import { hasEnded } from "./looks.ts";
+import { hasEnded, taskName } from "./looks.ts";
 import { hasProblem } from "./problems.ts";
 
 export interface StackGroup {
@@ -38,7 +41,7 @@ export function rateOf(service: OverviewService, rates: UIState["rates"]): Carri
   return [connections, bytes];
 }
 
-/** Each stack stands where its first service sorts. By name, the services without a stack come last. */
+/** The found services by stack. Each stack stands where its first service sorts. By name, the services without a stack come last. */
 export function listedStacks(
   state: UIState,
   usage: ClusterUsage,
@@ -83,26 +86,29 @@ export function wordsOf(text: string): readonly string[] {
   return text.toLowerCase().split(/\s+/).filter(Boolean);
 }
 
-/** Each word must be a `nodeWord`, or part of the name, the stack, the image, a host name or a port. */
+/** The services that match the filter and each word. A word names a node or a task, or is part of the service's description. */
 function foundServices(state: UIState, { text, shown }: ListChoice): readonly OverviewService[] {
-  const words = wordsOf(text).map((word) => ({ word, onNode: servicesOnNode(word, state) }));
+  const words = wordsOf(text).map((word) => ({ word, ofTasks: servicesOfTasks(word, state) }));
   return Object.values(state.services).filter((service) => {
     if (shown === "with problems" && !hasProblem(service)) return false;
     if (shown === "updating" && !isUpdating(service)) return false;
     const { ID, Name, Stack = "", Image, Ports, Routes = [] } = service;
     const ports = Ports.map(({ PublishedPort, Protocol }) => `:${PublishedPort}/${Protocol}`);
     const described = [Name, Stack, Image, ...Routes, ...ports].join(" ").toLowerCase();
-    return words.every(({ word, onNode }) => onNode?.has(ID) ?? described.includes(word));
+    return words.every(({ word, ofTasks }) => ofTasks.has(ID) || described.includes(word));
   });
 }
 
-/** Undefined if the word names no node. An image's name can look the same, as "node:22" does. */
-function servicesOnNode(word: string, state: UIState): ReadonlySet<string> | undefined {
-  const nodes = Object.values(state.nodes).filter(({ Hostname }) => nodeWord(Hostname) === word);
-  if (nodes.length === 0) return undefined;
-  const tasks = Object.values(state.tasks).filter(
-    (task) => nodes.some(({ ID }) => ID === task.NodeID) && !hasEnded(task),
-  );
+/** The services of the tasks that the word names: by their node, as "n2" or "node:n2", or by their name, as "web.1". */
+function servicesOfTasks(word: string, state: UIState): ReadonlySet<string> {
+  const isOnNode = (task: OverviewTask) => {
+    const host = state.nodes[task.NodeID]?.Hostname;
+    return host !== undefined && !hasEnded(task) && [word, nodeWord(word)].includes(nodeWord(host));
+  };
+  // A container's name ends with its task's ID.
+  const isNamed = (task: OverviewTask) =>
+    word.includes(".") && `${taskName(task, state)}.${task.ID}`.toLowerCase().includes(word);
+  const tasks = Object.values(state.tasks).filter((task) => isOnNode(task) || isNamed(task));
   return new Set(tasks.map(({ ServiceID }) => ServiceID));
 }
 

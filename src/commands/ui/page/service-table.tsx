@@ -7,6 +7,7 @@ import type { ClusterUsage, UIState } from "../ui-state.ts";
 import { Breakable } from "./breakable.tsx";
 import { SPARKLINE_HEIGHT, sparklineOf } from "./chart-points.ts";
 import {
+  conditionText,
   countText,
   cpuText,
   imageText,
@@ -96,6 +97,11 @@ function Stack(props: ServiceTableProps & StackGroup) {
               {problemCount > 0 && (
                 <small class="failing toned">{problemCount} with problems</small>
               )}
+              {state.upkeep.maintenance.includes(stack) && (
+                <span class="badge warning toned" title="Its host names answer 503">
+                  in maintenance
+                </span>
+              )}
               {release !== undefined && (
                 <small
                   class={release.Result === "failed" ? "release failing toned" : "release"}
@@ -145,6 +151,7 @@ const ServiceRow = memo(function ServiceRow(props: ServiceRowProps) {
   const { service, isChosen, cpu, memory, rate, sparkline } = props;
   const { ID, Name, Condition, Summary, Causes, Restarts, Image } = service;
   const tone = toneOfService(service);
+  const ports = portsText(service, ROUTES_LISTED);
   const row = useRef<HTMLTableRowElement>(null);
   useLayoutEffect(() => {
     if (isChosen) row.current?.scrollIntoView({ block: "nearest" });
@@ -152,13 +159,13 @@ const ServiceRow = memo(function ServiceRow(props: ServiceRowProps) {
   return (
     <tr ref={row} class={tone} aria-current={isChosen} onClick={() => location.assign(linkTo(ID))}>
       <th scope="row" class="name" title={Name}>
-        <ToneMark tone={tone} label={Condition} />{" "}
+        <ToneMark tone={tone} label={conditionText(service)} />{" "}
         <a href={linkTo(ID)}>
           <Breakable text={Name.slice(stackPrefix(service).length)} />
         </a>
       </th>
       <td class="state" title={Causes[0]?.Problem ?? Summary}>
-        {Condition}
+        {conditionText(service)}
         {Condition !== "updating" && isUpdating(service) && <small> updating</small>}
       </td>
       <td class="count number" title={Summary}>
@@ -171,7 +178,7 @@ const ServiceRow = memo(function ServiceRow(props: ServiceRowProps) {
         <Breakable text={imageText(Image)} />
       </td>
       <td class="ports" title={portsText(service)}>
-        <Breakable text={portsText(service, ROUTES_LISTED)} />
+        {ports !== "" && <Breakable text={ports} />}
       </td>
       <td class="rate number">
         {sparkline !== "" && (

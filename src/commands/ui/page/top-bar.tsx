@@ -1,7 +1,7 @@
 /** The health of the whole cluster, and the search, filter and order of the list. */
 import { useEffect } from "preact/hooks";
 import type { UIState } from "../ui-state.ts";
-import { countText } from "./format.ts";
+import { countText, snapshotText } from "./format.ts";
 import { type ListChoice, SHOWN, SORTS } from "./list-choice.ts";
 import type { Health } from "./problems.ts";
 import { choose } from "./route.ts";
@@ -67,7 +67,9 @@ function summaryOf(state: UIState): string {
   const nodes = Object.values(state.nodes);
   const ready = nodes.filter(({ State }) => State === "ready").length;
   const services = countText(Object.keys(state.services).length, "service");
-  return `${ready} of ${countText(nodes.length, "node")} ready, ${services}`;
+  const { snapshots } = state.upkeep;
+  const age = snapshots === undefined ? "" : `, ${snapshotText(snapshots, state.at)}`;
+  return `${ready} of ${countText(nodes.length, "node")} ready, ${services}${age}`;
 }
 
 interface SelectProps<Word extends string> {

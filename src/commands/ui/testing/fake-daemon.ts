@@ -23,6 +23,7 @@ export class FakeDaemon {
   services: readonly OverviewService[] = [];
   tasks: readonly OverviewTask[] = [];
   releases: OverviewAnswer["Releases"] = {};
+  upkeep: Pick<OverviewAnswer, "Maintenance" | "Snapshots"> = {};
   /** These nodes count further, and do not answer. */
   silentNodes: readonly string[] = [];
   readonly #socketPath: string;
@@ -99,6 +100,7 @@ export class FakeDaemon {
       Services: this.services,
       Tasks: this.tasks,
       Releases: this.releases ?? {},
+      ...this.upkeep,
       Traffic: Object.fromEntries(this.#answering().map((id) => [id, counters])),
       Marks: [],
     };

@@ -77,6 +77,7 @@ export function stateWith(
     services: byID(objects.filter((one) => "Image" in one)),
     tasks: byID(objects.filter((one) => "ServiceID" in one)),
     releases: {},
+    upkeep: { maintenance: [] },
     marks: [],
     steps: [],
     openedAt: 0,

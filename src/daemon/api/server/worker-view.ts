@@ -43,14 +43,21 @@ export function diagnoserFor(
   if (!isWorker) return diagnose;
   return (service) => {
     const whole = diagnose(service);
-    return { ...whole, causes: whole.causes.map(causeForWorkers), remarks: [], advice: new Map() };
+    return {
+      ...whole,
+      causes: whole.causes.map(causeForWorkers),
+      remarks: [],
+      waits: [],
+      advice: new Map(),
+    };
   };
 }
 
-function causeForWorkers(cause: Cause): Cause {
+/** The cause without the texts that a worker may not read. */
+export function causeForWorkers(cause: Cause): Cause {
   const { kind, severity, taskIDs, nodeIDs, ports } = cause;
   if (SHOWN_KINDS.has(kind)) return cause;
-  const problem = `the service has a problem of the kind "${kind}"`;
+  const problem = `it has a problem of the kind "${kind}"`;
   const fix =
     "Run 'weft why' on a manager. Workers get no details, because those can contain passwords.";
   return { kind, severity, problem, fix, taskIDs, nodeIDs, ports };

@@ -5,13 +5,17 @@ import type { ReleaseAnswer } from "../stacks/stack-answers.ts";
 import type { CauseAnswer, Condition } from "./cause-answer.ts";
 
 export interface OverviewAnswer {
-  /** Milliseconds since the epoch. */
+  /** The time of the answer, in milliseconds since the epoch. */
   readonly At: number;
   readonly Nodes: readonly OverviewNode[];
   readonly Services: readonly OverviewService[];
   readonly Tasks: readonly OverviewTask[];
   /** The newest release of each stack that has one, by the stack's name. Absent for none. */
   readonly Releases?: Readonly<Record<string, OverviewRelease>>;
+  /** The names of the stacks in maintenance. Absent for none. */
+  readonly Maintenance?: readonly string[];
+  /** Absent while snapshots are disabled. */
+  readonly Snapshots?: OverviewSnapshots;
   /** Counters since each daemon's start, by node ID and port ("tcp/8080"): connections, and bytes in both directions. */
   readonly Traffic: Readonly<Record<string, Readonly<Record<string, readonly [number, number]>>>>;
   /** Counters of the nodes' proxies, by node ID and service ID. Absent while no proxy runs. */
@@ -22,11 +26,16 @@ export interface OverviewAnswer {
   readonly Marks: readonly OverviewMark[];
 }
 
-export interface OverviewRelease extends Pick<ReleaseAnswer, "Number" | "Result"> {
+export interface OverviewRelease extends Pick<ReleaseAnswer, "Number" | "Result" | "Repeats"> {
   /** When it got its result, or else when it began. */
   readonly Since: string;
   /** The release whose versions the services have. Absent if other commands have changed them. */
   readonly Running?: number;
+}
+
+export interface OverviewSnapshots {
+  /** The start of the last snapshot that lacks nothing. Absent before the first one. */
+  readonly CompleteAt?: number;
 }
 
 export interface OverviewRequests {
@@ -58,8 +67,18 @@ export interface OverviewNode {
   readonly Version?: string;
   /** The node's problems as text. Empty without problems. */
   readonly Message: string;
-  /** The same problems, each with its fix. */
+  /** The same problems and those of snapshots, each with its fix. */
   readonly Causes: readonly CauseAnswer[];
+  /** The tasks of `weft run` that have not ended. Absent for none. */
+  readonly OneOffs?: readonly OverviewOneOff[];
+}
+
+export interface OverviewOneOff {
+  readonly ID: string;
+  /** The service whose settings the task has. */
+  readonly ServiceID: string;
+  readonly Name: string;
+  readonly State: string;
 }
 
 export interface OverviewService {
@@ -109,6 +128,7 @@ export interface OverviewPort {
 export interface OverviewTask {
   readonly ID: string;
   readonly ServiceID: string;
+  /** The replica's number. Absent for a global service and for a job. */
   readonly Slot?: number;
   readonly NodeID: string;
   readonly State: string;

@@ -1,7 +1,12 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { defined } from "../../../../base/data/defined.ts";
+import { oneOffTask } from "../../../../manager/one-offs/one-off-task.ts";
 import { putRelease } from "../../../../manager/store/records/releases.ts";
+import {
+  putSnapshotResults,
+  putSnapshotSettings,
+} from "../../../../manager/store/records/snapshot-records.ts";
 import { createMemoryStore } from "../../../../manager/store/testing/memory-store.ts";
 import {
   makeNode,
@@ -120,6 +125,43 @@ it("shows each stack's newest release, and the release that runs", async () => {
   assert.deepEqual(shown(), {
     shop: { Number: 2, Result: "under way", Since: createdAt, Running: 1 },
   });
+  await store.close();
+});
+
+it("shows the last complete snapshot and the problems of snapshots, and a worker no error", async () => {
+  const store = createMemoryStore();
+  await store.update((tx) => tx.put("node", makeNode()));
+  const shown = (isForWorker = false) => overviewOf(store.view(), new Map(), NOW, isForWorker);
+  assert.equal(shown().Snapshots, undefined);
+  await store.update((tx) => {
+    const access = { repository: "/backup", password: "", variables: {} };
+    putSnapshotSettings(tx, { ...access, schedule: "0 3 * * *", sinceMs: NOW, requests: 0 });
+    putSnapshotResults(tx, { completeAtMs: NOW - 1_000, upkeepError: "hunter2" });
+  });
+  assert.deepEqual(shown().Snapshots, { CompleteAt: NOW - 1_000 });
+  assert.match(shown().Nodes[0]?.Causes[0]?.Problem ?? "", /repository has failed: hunter2/);
+  assert.equal(shown(true).Nodes[0]?.Causes[0]?.Kind, "snapshot");
+  assert.doesNotMatch(JSON.stringify(shown(true)), /hunter2/);
+  await store.close();
+});
+
+it("shows a task of 'weft run' with its node, and a job's task without a number", async () => {
+  const store = createMemoryStore();
+  const [node, service] = [makeNode(), makeService({ name: "web" })];
+  const now = new Date(NOW).toISOString();
+  const task = oneOffTask(service, { service: "web", command: [] }, { slot: undefined, now });
+  await store.update((tx) => {
+    tx.put("node", node);
+    tx.put("task", { ...task, nodeID: node.id });
+    tx.put("task", makeTask({ slot: 0, jobIteration: 0 }));
+  });
+  const { Nodes, Tasks } = overviewOf(store.view(), new Map(), NOW);
+  const Name = `web-run-${task.id.slice(0, 8)}`;
+  assert.deepEqual(Nodes[0]?.OneOffs, [{ ID: task.id, ServiceID: service.id, Name, State: "new" }]);
+  assert.deepEqual(
+    Tasks.map(({ Slot }) => Slot),
+    [undefined],
+  );
   await store.close();
 });
 

@@ -4,13 +4,20 @@
  */
 
 import { defined, present } from "../../../../base/data/defined.ts";
+import type { Cause } from "../../../../manager/causes/cause.ts";
 import type { Diagnosis } from "../../../../manager/causes/diagnosis.ts";
 import { nodeCauses } from "../../../../manager/causes/nodes/node-causes.ts";
 import { scalingLines } from "../../../../manager/causes/services/scale-causes.ts";
+import { snapshotCauses } from "../../../../manager/causes/snapshot-causes.ts";
 import { restartsOfTask } from "../../../../manager/orchestrator/slots/restart-counts.ts";
 import { isCanary } from "../../../../manager/orchestrator/slots/slots.ts";
 import { runningRelease } from "../../../../manager/releases/running-release.ts";
+import { findCluster } from "../../../../manager/store/queries/finders.ts";
 import { releasesIn } from "../../../../manager/store/records/releases.ts";
+import {
+  snapshotResults,
+  snapshotSettings,
+} from "../../../../manager/store/records/snapshot-records.ts";
 import type { Snapshot } from "../../../../manager/store/store.ts";
 import { publishedPorts } from "../../../../shared/cluster/networks/predefined-networks.ts";
 import { presenceOf } from "../../../../shared/cluster/nodes/node-state.ts";
@@ -28,7 +35,7 @@ import type { KernelMesh } from "../../../../shared/mesh/kernel-mesh.ts";
 import { keyOfSharer } from "../../../../shared/mesh/mesh.ts";
 import type { Answer, ApiCall } from "../../request/call.ts";
 import { requireLeaderForMember } from "../../request/manager.ts";
-import { diagnoserFor } from "../../server/worker-view.ts";
+import { causeForWorkers, diagnoserFor } from "../../server/worker-view.ts";
 import { statusOfService } from "../../services/service-view.ts";
 import type { ClusterEvent } from "../../system/cluster-events.ts";
 import { statusMessage } from "../../wire/node.ts";
@@ -40,6 +47,7 @@ import type {
   OverviewHistoryStep,
   OverviewMark,
   OverviewNode,
+  OverviewOneOff,
   OverviewRelease,
   OverviewService,
   OverviewTask,
@@ -89,9 +97,12 @@ export function overviewOf(
   const named = new Set(services.flatMap(({ Causes }) => Causes.flatMap(({ TaskIDs }) => TaskIDs)));
   const isShown = ({ id, status }: Task) =>
     !isTerminal(status.state) || now - Date.parse(status.timestamp) <= MS_SHOWN || named.has(id);
+  const ofSnapshots = snapshotCauses(snapshot, now).map((cause) =>
+    isForWorker ? causeForWorkers(cause) : cause,
+  );
   return {
     At: now,
-    Nodes: snapshot.list("node").map(nodeOf),
+    Nodes: snapshot.list("node").map((node) => nodeOf(node, snapshot, ofSnapshots)),
     Services: services,
     Tasks: snapshot
       .list("task")
@@ -105,20 +116,28 @@ export function overviewOf(
     ),
     ...requestsOf(kernels),
     ...newestReleases(snapshot),
+    ...present({ Maintenance: findCluster(snapshot)?.maintenance?.map(({ stack }) => stack) }),
+    ...defined({
+      Snapshots:
+        snapshotSettings(snapshot) &&
+        defined({ CompleteAt: snapshotResults(snapshot).completeAtMs }),
+    }),
   };
 }
 
 function newestReleases(snapshot: Snapshot): Pick<OverviewAnswer, "Releases"> {
   const newest = [...releasesIn(snapshot).values()].flatMap((releases) => releases.slice(-1));
-  const stacks = newest.map(({ stack, number, state, createdAt }): [string, OverviewRelease] => [
-    stack,
-    {
-      Number: number,
-      Result: state.kind,
-      Since: state.kind === "under way" ? createdAt : state.at,
-      ...defined({ Running: runningRelease(snapshot, stack)?.number }),
-    },
-  ]);
+  const stacks = newest.map(
+    ({ stack, number, repeats, state, createdAt }): [string, OverviewRelease] => [
+      stack,
+      {
+        Number: number,
+        Result: state.kind,
+        Since: state.kind === "under way" ? createdAt : state.at,
+        ...defined({ Repeats: repeats, Running: runningRelease(snapshot, stack)?.number }),
+      },
+    ],
+  );
   return stacks.length === 0 ? {} : { Releases: Object.fromEntries(stacks) };
 }
 
@@ -134,7 +153,7 @@ function requestsOf(kernels: ReadonlyMap<string, KernelMesh>): Pick<OverviewAnsw
   return nodes.length === 0 ? {} : { Requests: Object.fromEntries(nodes) };
 }
 
-function nodeOf(node: Node): OverviewNode {
+function nodeOf(node: Node, snapshot: Snapshot, ofSnapshots: readonly Cause[]): OverviewNode {
   return {
     ID: node.id,
     Hostname: node.spec.name ?? node.description?.hostname ?? node.id,
@@ -145,7 +164,21 @@ function nodeOf(node: Node): OverviewNode {
     Addr: node.status.addr,
     ...defined({ Version: node.description?.version }),
     Message: statusMessage(node),
-    Causes: nodeCauses(node).map(encodeCause),
+    Causes: [
+      ...nodeCauses(node),
+      ...ofSnapshots.filter(({ nodeIDs }) => nodeIDs.includes(node.id)),
+    ].map(encodeCause),
+    ...present({ OneOffs: snapshot.tasksOfNode(node.id).flatMap(oneOffOf) }),
+  };
+}
+
+function oneOffOf({ id, oneOff, serviceAnnotations, status }: Task): OverviewOneOff | [] {
+  if (oneOff === undefined || isTerminal(status.state)) return [];
+  return {
+    ID: id,
+    ServiceID: oneOff.serviceID,
+    Name: serviceAnnotations.name,
+    State: status.state,
   };
 }
 
@@ -199,7 +232,7 @@ function taskOf(task: Task, snapshot: Snapshot, isForWorker: boolean): OverviewT
   return {
     ID: task.id,
     ServiceID: task.serviceID,
-    ...defined({ Slot: task.slot }),
+    ...defined({ Slot: task.jobIteration === undefined ? task.slot : undefined }),
     NodeID: task.nodeID ?? "",
     State: state,
     DesiredState: task.desiredState,
@@ -231,7 +264,7 @@ export function marksOf(events: readonly ClusterEvent[], now: number): readonly 
   });
 }
 
-/** The nodes' steps begin at the same moments, so they are summed one by one. */
+/** Sums the traffic history of all nodes. Their steps begin at the same moments. */
 export function historyOf(kernels: Iterable<KernelMesh>): readonly OverviewHistoryStep[] {
   const steps = new Map<number, Sums>();
   for (const { traffic } of kernels) {
