@@ -64,7 +64,7 @@ function waitFor(subject: Subject, old: Task): TaskCause {
   return {
     kind: "node-down",
     severity: "failing",
-    problem: `the database waits for ${name}, where it may still write to its shared storage (${name} is ${isSuspected(node) ? "silent" : "down"})`,
+    problem: `the service waits for ${name}, where it may still write to its shared storage (${name} is ${isSuspected(node) ? "silent" : "down"})`,
     ...advice`${returnFix(node)} To continue elsewhere, switch ${name} off, and run ${command("docker", "node", "rm", "--force", name)}. Two servers would damage the files.${takeover}`,
   };
 }

@@ -73,7 +73,7 @@ export function canaryWarnings(snapshot: Snapshot, service: Service): readonly s
   const { name, labels } = service.spec;
   if (LABELS.canary.isSet(labels) && isDatabase(snapshot, service))
     return [
-      `${name} is a database, which never runs twice. So its update has no canary: remove the label ${LABELS.canary.name}`,
+      `${name} is the only writer of its stored files, so it never runs twice, and its update has no canary: remove the label ${LABELS.canary.name}`,
     ];
   if (canaryWaitOf(service) === undefined) return [];
   return [
