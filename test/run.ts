@@ -22,8 +22,10 @@ import { isModuleFile, moduleFiles, sourceOf } from "./support/module-files.ts";
 import { killRunOf } from "./support/overdue.ts";
 import {
   add,
+  type Cost,
   type Counts,
   hasFailed,
+  measureChildren,
   measureProcessors,
   NOTHING,
   type SuiteResult,
@@ -136,6 +138,8 @@ if (unknown !== undefined) {
 }
 const startedAt = performance.now();
 const busyShare = measureProcessors();
+const endedProcessorMs = measureChildren();
+const costs: Cost[] = [];
 const print = (text: string): void => void process.stdout.write(text);
 const processes = poolOf("processes");
 const hosts = poolOf("hosts");
@@ -160,14 +164,11 @@ await Promise.all([
   }),
 ]);
 const results = [processes, hosts].flatMap(summedUp);
-const durations = [processes, hosts].flatMap(({ byFile }) =>
-  [...byFile].map(([file, { durationMs }]) => [file, durationMs] as const),
-);
 const wantedSuites = results.map(({ suite }) => suite);
 print(
   summaryOf({
     results,
-    durationsMs: new Map(durations),
+    costs,
     leftOut: Object.keys(CI_SUITES).filter((suite) => !wantedSuites.includes(suite)),
     tookMs: performance.now() - startedAt,
     busy: busyShare(),
@@ -307,6 +308,7 @@ async function runFile(pool: Pool, file: string): Promise<void> {
   }
   // Node counts only tests. It leaves out a suite that fails while it loads, or in its last hook.
   const counted = byFile.get(file) ?? NOTHING;
+  costs.push({ file, processorMs: endedProcessorMs(), durationMs: counted.durationMs });
   if (!hasFailed(counted)) byFile.set(file, { ...counted, failed: failedTests.length });
   print(`\n── ${file}\n${text.replaceAll(TOTALS, "")}`);
   if (report === undefined) rmSync(logs, { recursive: true, force: true });

@@ -1,4 +1,5 @@
 /** What test/run.ts prints at the end: a table of the suites, and each file that failed. */
+import { readFileSync } from "node:fs";
 import { cpus } from "node:os";
 
 export interface Counts {
@@ -28,17 +29,25 @@ export interface SuiteResult extends Counts {
   readonly failures: Map<string, readonly string[]>;
 }
 
+export interface Cost {
+  readonly file: string;
+  readonly processorMs: number;
+  readonly durationMs: number;
+}
+
 export interface RunInit {
   readonly results: readonly SuiteResult[];
-  readonly durationsMs: ReadonlyMap<string, number>;
+  readonly costs: readonly Cost[];
   readonly leftOut: readonly string[];
   readonly tookMs: number;
   /** The share of the processors' time that was used, from 0 to 1. */
   readonly busy: number;
 }
 
-/** Number of slowest files in the summary. */
-const SLOWEST_SHOWN = 12;
+/** Number of the most expensive files in the summary. */
+const COSTS_SHOWN = 20;
+/** The unit of the times in /proc. */
+const TICK_MS = 10;
 
 export function hasFailed({ failed, cancelled }: Counts): boolean {
   return failed + cancelled > 0;
@@ -54,7 +63,7 @@ export function add(totals: Counts, counts: Counts): void {
 }
 
 /** The end has the totals in the format of Node's runner. */
-export function summaryOf({ results, durationsMs, leftOut, tookMs, busy }: RunInit): string {
+export function summaryOf({ results, costs, leftOut, tookMs, busy }: RunInit): string {
   const sum = (key: keyof Counts) => results.reduce((total, result) => total + result[key], 0);
   const rows = results.map(({ suite, tests, passed, failed, cancelled, skipped, durationMs }) => {
     const cells = [tests, passed, failed + cancelled, skipped].map((n) => String(n).padStart(8));
@@ -64,18 +73,22 @@ export function summaryOf({ results, durationsMs, leftOut, tookMs, busy }: RunIn
   const skips = results.flatMap(({ suite, skips: reasons }) =>
     [...reasons].map(([reason, count]) => `skipped ${count} of ${suite}: ${reason}`),
   );
-  const slow = [...durationsMs]
-    .sort(([, a], [, b]) => b - a)
-    .slice(0, SLOWEST_SHOWN)
-    .map(([file, ms]) => `${(ms / 1_000).toFixed(0).padStart(5)} s  ${file}`);
+  const seconds = (ms: number) => `${(ms / 1_000).toFixed(0).padStart(6)} s`;
+  const expensive = costs
+    .toSorted((a, b) => b.processorMs - a.processorMs)
+    .slice(0, COSTS_SHOWN)
+    .map(
+      ({ file, processorMs, durationMs }) =>
+        `${seconds(processorMs)}${seconds(durationMs)}  ${file}`,
+    );
   const lines = [
     `${"suite".padEnd(9)}   tests    pass    fail skipped     time`,
     ...rows,
     ...skips,
     ...(leftOut.length === 0 ? [] : [`not asked for: ${leftOut.join(", ")}`]),
     "",
-    `slowest, with the processors ${Math.round(busy * 100)} % busy:`,
-    ...slow,
+    `     CPU    time  of the most expensive files, with the processors ${Math.round(busy * 100)} % busy`,
+    ...expensive,
     ...results.flatMap(failuresOf),
     "",
     `ℹ tests ${sum("tests")}`,
@@ -102,6 +115,21 @@ export function measureProcessors(): () => number {
   return () => {
     const after = processorTimes();
     return 1 - (after.idle - before.idle) / Math.max(1, after.all - before.all);
+  };
+}
+
+/**
+ * Returns a function for the CPU time of the child processes that have ended since its last call. That includes their own
+ * children, such as a lab's daemons and Engines. It lacks the containers that still ran when their host was removed.
+ */
+export function measureChildren(): () => number {
+  let countedMs = 0;
+  return () => {
+    // proc(5): cutime and cstime
+    const fields = readFileSync("/proc/self/stat", "utf8").split(") ").at(-1)?.split(" ") ?? [];
+    const beforeMs = countedMs;
+    countedMs = (Number(fields[13]) + Number(fields[14])) * TICK_MS;
+    return countedMs - beforeMs;
   };
 }
 
