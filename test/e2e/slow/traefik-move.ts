@@ -5,6 +5,7 @@ import { until } from "../../../src/lab/until.ts";
 import { TRAEFIK } from "../../soak/stacks/places.ts";
 import { exampleFile } from "../../support/manual/examples.ts";
 import { Guide } from "../../support/manual/guide.ts";
+import type { OwnState } from "../../support/own-state.ts";
 import { startPebble } from "../../support/pebble.ts";
 import { type Swarm, weft } from "../../support/swarm.ts";
 
@@ -41,7 +42,9 @@ for (const host of hosts) for (const { Agent, get } of [require("http"), require
 }
 process.on("exit", () => console.log(JSON.stringify([...answers])));`;
 
-export async function moveFromTraefik(swarm: Swarm): Promise<void> {
+export async function moveFromTraefik(swarm: Swarm, own: OwnState): Promise<void> {
+  for (const name of ["edge", "blog"]) own.name(name);
+  own.defer(() => weft(swarm.manager, "acme", "disable"));
   const client = swarm.client();
   // In host mode only Traefik's own node answers.
   let addresses = [swarm.manager.ip];
@@ -99,8 +102,6 @@ export async function moveFromTraefik(swarm: Swarm): Promise<void> {
     await guide.finish();
     await served("--cacert", pebble.issuedRoot);
   });
-  await weft(swarm.manager, "acme", "disable");
-  await swarm.remove("blog");
 }
 
 /** The page's stack in host mode and without its new lines, and a service behind it. */
