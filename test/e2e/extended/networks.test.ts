@@ -119,8 +119,10 @@ function attachable(): void {
         const ps = ["ps", "--format", "{{.Names}}", "--filter", `network=${reference}`];
         assert.equal((await host.dockerOk(ps)).trim(), name, `${reference} on ${host.name}`);
       }
+      // The CLI rounds a duration such as 0s down to a whole second, which would drop the newest events.
+      const now = String(Date.now() / 1000);
       const output = await host.dockerOk([
-        ...["events", "--since", "1h", "--until", "0s", "--filter", `network=${id}`],
+        ...["events", "--since", "1h", "--until", now, "--filter", `network=${id}`],
         ...["--filter", "event=connect", "--format", "{{.Actor.ID}} {{.Actor.Attributes.type}}"],
       ]);
       assert.equal(output.trim(), `${id} overlay`);
