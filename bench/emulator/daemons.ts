@@ -23,9 +23,9 @@ export async function withoutDaemons<Value>(action: () => Promise<Value>): Promi
   }
 }
 
-/** The daemons of the present cluster. Nothing else runs in the guest. */
+/** The daemons of the present cluster, with containerd's shims. Nothing else runs in the guest. */
 function daemons(): readonly number[] {
-  return running(/(^|\/)(dockerd|containerd|node|weft[^/]*)$/);
+  return running(/(^|\/)(dockerd|containerd(-shim[^/]*)?|node|weft[^/]*)$/);
 }
 
 function running(program: RegExp): readonly number[] {
