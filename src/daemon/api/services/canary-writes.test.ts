@@ -322,7 +322,10 @@ describe("the API", () => {
       `/services/db/update?version=${stored().version.index}`,
       spec,
     );
-    assert.match(JSON.stringify(Warnings), /^\["db is the only writer of its stored files, [^"]* has no canary[^"]*"\]$/);
+    assert.match(
+      JSON.stringify(Warnings),
+      /^\["db is the only writer of its stored files, [^"]* has no canary[^"]*"\]$/,
+    );
   });
 
   test("refuses services that cannot run a canary", async () => {

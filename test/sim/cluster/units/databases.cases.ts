@@ -55,7 +55,10 @@ scenario("databases: a cut-off node keeps its task, also if it is drained", SIZE
   await setAvailability(cluster, random, n2, "drain");
   assert.equal(await hostsAfter(120), "n2");
   const { Services } = await cluster.ask<WhyAnswer>(n1, "GET", "/weft/why?name=files1");
-  assert.match(Services[0]?.Causes[0]?.Problem ?? "", /the service waits for n2, where it may still write/);
+  assert.match(
+    Services[0]?.Causes[0]?.Problem ?? "",
+    /the service waits for n2, where it may still write/,
+  );
   reconnect();
   assert.equal(await hostsAfter(60), "n1");
 });
