@@ -30,6 +30,7 @@ export const decodeInfo = decoder(
     DriverStatus: list(texts),
     // From API version 1.46.
     Containerd: object({ Address: text }),
+    RegistryConfig: object({ InsecureRegistryCIDRs: texts }),
     DefaultRuntime: text,
     LiveRestoreEnabled: flag,
     SecurityOptions: texts,

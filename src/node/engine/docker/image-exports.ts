@@ -2,9 +2,14 @@
  * Gets an image's files out of the Engine. `docker save` reads every layer, but a push asks for each layer first and skips
  * the known ones. So the Engine pushes to a port of the daemon.
  */
+import { dirname, join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { SystemError } from "../../../base/errors.ts";
-import { type DockerImage, decodePullProgress } from "../../../shared/docker/engine-objects.ts";
+import {
+  type DockerImage,
+  decodeInfo,
+  decodePullProgress,
+} from "../../../shared/docker/engine-objects.ts";
 import { isExportName } from "../../../shared/docker/export-names.ts";
 import {
   type BlobStore,
@@ -17,17 +22,26 @@ import { DescribedBlobs } from "./described-blobs.ts";
 import type { EngineClient } from "./engine-client.ts";
 import { inspectImage } from "./inspect-image.ts";
 import { jsonLines } from "./json-lines.ts";
+import {
+  demandsTlsOnLoopback,
+  distrust,
+  newPushCertificate,
+  REGISTRY_CERTIFICATES,
+  trust,
+} from "./push-certificate.ts";
 import { PushTarget } from "./push-target.ts";
 
 const EMPTY_TAR = new Uint8Array(1024);
 
 export class ImageExports {
   readonly #client: EngineClient;
+  readonly #certificates: string;
   /** The names of the running pushes. */
   readonly #names = new Set<string>();
 
-  constructor(client: EngineClient) {
+  constructor(client: EngineClient, certificates = REGISTRY_CERTIFICATES) {
     this.#client = client;
+    this.#certificates = certificates;
   }
 
   /** Adds the blobs that the store lacks. */
@@ -45,19 +59,23 @@ export class ImageExports {
     blobs: BlobStore,
     { pushes, signal }: { readonly pushes: number; readonly signal: AbortSignal },
   ): Promise<ImageParts> {
-    using target = await PushTarget.open(blobs);
+    // The setting can change while the Engine runs.
+    const info = decodeInfo(await this.#client.call("GET", "/info"));
+    const certificate = demandsTlsOnLoopback(info) ? await newPushCertificate() : undefined;
+    using target = await PushTarget.open(blobs, certificate);
     const query = { repo: target.repository, tag: "latest" };
     const name = `${query.repo}:${query.tag}`;
     const ended = AbortSignal.any([signal, target.failed]);
     this.#names.add(name);
     try {
       await this.#client.call("POST", `/images/${image.Id}/tag`, { query });
+      if (certificate !== undefined) await trust(this.#folderOf(name), certificate);
       for (let left = pushes; left > 0; left--) {
         await this.#push(target, ended).finally(() => ended.throwIfAborted());
       }
     } finally {
-      // If this fails, `sweep` removes the name.
-      await this.#untag(name).catch(() => {});
+      // If this fails, `sweep` repeats it.
+      await this.#cleanUp(name).catch(() => {});
       this.#names.delete(name);
     }
     return await partsOf(image, target, blobs);
@@ -66,7 +84,7 @@ export class ImageExports {
   /** Removes those of the tags that an export has left behind, as after a crash of the daemon. */
   async sweep(tags: readonly string[]): Promise<void> {
     for (const name of tags.filter(isExportName)) {
-      if (!this.#names.has(name)) await this.#untag(name);
+      if (!this.#names.has(name)) await this.#cleanUp(name);
     }
   }
 
@@ -78,6 +96,16 @@ export class ImageExports {
       const error = line.errorDetail.message ?? line.error;
       if (error !== undefined) throw new SystemError(error);
     }
+  }
+
+  /** The tag goes last, because `sweep` finds the certificate by it. */
+  async #cleanUp(name: string): Promise<void> {
+    await distrust(this.#folderOf(name));
+    await this.#untag(name);
+  }
+
+  #folderOf(name: string): string {
+    return join(this.#certificates, dirname(name));
   }
 
   /** The Engine removes an image together with its last name. So that name first moves to an empty image. */

@@ -1,16 +1,16 @@
 /**
- * Takes one push of the local Engine, with the upload calls of the OCI distribution API. It listens on loopback, where an
- * Engine needs no TLS. It serves no content, and only the holder of its password can write.
+ * Takes one push of the local Engine, with the upload calls of the OCI distribution API. It listens on loopback. It serves
+ * no content, and only the holder of its password can write.
  */
 import { hash, randomBytes } from "node:crypto";
 import { once } from "node:events";
-import type { IncomingMessage, OutgoingHttpHeaders, Server } from "node:http";
+import type { IncomingMessage, OutgoingHttpHeaders, RequestListener, Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { createServer } from "../../../base/net/node-http.ts";
 import { EXPORT_PATH } from "../../../shared/docker/export-names.ts";
 import type { BlobStore, Descriptor } from "../image-parts.ts";
+import { LOOPBACK, type PushCertificate } from "./push-certificate.ts";
 
-const LOOPBACK = "127.0.0.1";
 const USERNAME = "weft";
 const UPLOADS = "blobs/uploads/";
 const BASE = `/v2/${EXPORT_PATH}/`;
@@ -25,15 +25,16 @@ export class PushTarget implements Disposable {
   readonly #password = randomBytes(24).toString("hex");
   readonly #failed = new AbortController();
 
-  static async open(blobs: BlobStore): Promise<PushTarget> {
-    const target = new PushTarget(blobs);
+  /** Without a certificate, the target speaks plain HTTP. */
+  static async open(blobs: BlobStore, certificate?: PushCertificate): Promise<PushTarget> {
+    const target = new PushTarget(blobs, certificate);
     await once(target.#server.listen(0, LOOPBACK), "listening");
     return target;
   }
 
-  private constructor(blobs: BlobStore) {
+  private constructor(blobs: BlobStore, certificate: PushCertificate | undefined) {
     this.#blobs = blobs;
-    this.#server = createServer({ requestTimeout: 0 }, (request, response) => {
+    const listener: RequestListener = (request, response) => {
       this.#answer(request).then(
         ([status, headers]) => response.writeHead(status, headers).end(),
         (error: unknown) => {
@@ -42,7 +43,11 @@ export class PushTarget implements Disposable {
           response.destroy();
         },
       );
-    });
+    };
+    const options = { requestTimeout: 0, ...certificate };
+    this.#server = certificate
+      ? process.getBuiltinModule("node:https").createServer(options, listener)
+      : createServer(options, listener);
   }
 
   /** Aborted when the store refuses a blob. The Engine would repeat the upload for a minute. */
