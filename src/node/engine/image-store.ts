@@ -23,14 +23,16 @@ export interface ImageStore {
   builds(): Promise<readonly string[]>;
   /** Removes a build's name or one with a digest. An image with a tag of the user stays. Rejects while containers prevent it. */
   remove(name: string): Promise<void>;
-  list(): Promise<ImageList>;
+  /** Looks only at these images, and at those with Weft's mark. */
+  list(imageIDs: readonly string[]): Promise<ImageList>;
   /** Calls `onChange` when images or tags come and go. Ends when the Engine does. */
   watch(onChange: () => void, signal: AbortSignal): Promise<void>;
 }
 
 /** Images by their IDs in the cluster. */
 export interface ImageList {
-  readonly all: ReadonlySet<string>;
+  /** Those of the given images that the Engine has. */
+  readonly held: ReadonlySet<string>;
   /** The images with Weft's mark. */
   readonly marked: ReadonlySet<string>;
   /** The marked images that also have a name of the user. */

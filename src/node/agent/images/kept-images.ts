@@ -105,15 +105,16 @@ export class KeptImages {
     // An archive that is finished during this pass must not be written again.
     const wasArchiving = this.#archiving !== undefined;
     const archived = await archives.retain((id) => this.#isNeeded(id));
-    const { all, marked, shared } = await store.list();
-    const held = images.map(({ id }) => id).filter((id) => all.has(id) || archived.has(id));
+    const imageIDs = images.map(({ id }) => id);
+    const { held: inEngine, marked, shared } = await store.list(imageIDs);
+    const held = imageIDs.filter((id) => inEngine.has(id) || archived.has(id));
     report({ imageIds: held, archivedIds: [...archived] });
     // A newer list has marked the loop dirty, and may need the images that this one lacks.
     if (images !== this.#wanted.images || this.#isStopped) return;
     const due = images.filter(({ id, isRequired }) => isRequired && !archived.has(id));
     const open = due.filter(({ id }) => !failed.has(id));
     // The node's own images come first, because they may be the only copies.
-    const next = open.find(({ id }) => all.has(id)) ?? open[0];
+    const next = open.find(({ id }) => inEngine.has(id)) ?? open[0];
     if (next !== undefined && !wasArchiving) void this.#archive(next, failed);
     const surplus = [...marked].filter((id) => shared.has(id) || !held.includes(id));
     await Promise.all(surplus.map((id) => store.release(id)));

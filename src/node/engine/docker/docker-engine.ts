@@ -157,7 +157,7 @@ export class DockerEngine implements Engine {
     this.#networks = new PlaceholderNetworks(this.#client);
     this.#projectMounts = new ProjectMounts(this.#client);
     this.#images = new ImagePulls(this.#client, clock);
-    this.imageStore = new EngineImages(this.#client);
+    this.imageStore = new EngineImages(this.#client, clock);
     this.#events = new ContainerEvents(this.#client, clock);
   }
 

@@ -1,11 +1,15 @@
 import assert from "node:assert/strict";
+import type { ServerResponse } from "node:http";
 import { Readable } from "node:stream";
-import { test } from "node:test";
+import { type TestContext, test } from "node:test";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import { decodeImage } from "../../../shared/docker/engine-objects.ts";
 import { identityOf } from "../../../shared/protocol/image-identity.ts";
+import { layerKeysOf } from "../../../shared/protocol/layer-keys.ts";
 import { FakeEngineSocket } from "../testing/fake-engine-socket.ts";
 import { EngineImages } from "./engine-images.ts";
 import { inspectImage } from "./inspect-image.ts";
+import { RENEW_MS } from "./tracked-images.ts";
 
 const BUILT = {
   Id: "sha256:built",
@@ -32,7 +36,11 @@ async function load(
     request.resume().on("end", () => response.end(JSON.stringify(answer)));
   });
   const signal = new AbortController().signal;
-  await new EngineImages(engine.client).load(identityOf(decodeImage(BUILT)), archive, signal);
+  await new EngineImages(engine.client, new FakeClock()).load(
+    identityOf(decodeImage(BUILT)),
+    archive,
+    signal,
+  );
   const tags = engine.asked.filter(({ call }) => call.endsWith("/tag"));
   return tags.map(({ call, query }) => `${call} ${query.get("repo")}:${query.get("tag")}`);
 }
@@ -73,27 +81,103 @@ test("the image is found among several that an archive brings", async () => {
       .resume()
       .on("end", () => response.end(answers.map((each) => JSON.stringify(each)).join("\n")));
   });
-  const images = new EngineImages(engine.client);
+  const images = new EngineImages(engine.client, new FakeClock());
   await images.load(identityOf(decodeImage(BUILT)), Readable.from([]), AbortSignal.any([]));
   assert.equal(await images.find(BUILT.Id), CONVERTED.Id);
 });
 
-test("the list tells marks beside a name of the user, and knows such an image without its mark", async () => {
-  const mark = (id: string) => `weft.invalid/kept:${id}`;
-  let rows: readonly unknown[] = [
-    { Id: "sha256:a", RepoTags: [mark("a")], RepoDigests: ["weft.invalid/kept@sha256:a"] },
-    { Id: "sha256:local", RepoTags: ["app:latest", mark("b")] },
-    { Id: "sha256:c", RepoTags: [mark("c")], RepoDigests: ["lan/app@sha256:manifest"] },
+const mark = (id: string) => `weft.invalid/kept:${id}`;
+const imageOf = (id: string, ...RepoTags: string[]) => ({
+  Id: `sha256:${id}`,
+  RepoTags,
+  RootFS: { Layers: [id] },
+});
+
+/** A watched Engine with the images of `held`, which the test may change. */
+async function engineWith(
+  t: TestContext,
+  held: (ReturnType<typeof imageOf> & { RepoDigests?: string[] })[],
+) {
+  let events: ServerResponse | undefined;
+  const engine = await FakeEngineSocket.serve(({ url = "" }, response) => {
+    if (url.includes("/events")) return (events = response).flushHeaders();
+    const own = held.filter(({ RepoTags }) => RepoTags.join().includes("weft.invalid"));
+    const rows = url.includes("filters") ? own : held;
+    const found = url.includes("/images/json")
+      ? rows
+      : held.find(({ Id }) => decodeURIComponent(url).includes(`/${Id}/`));
+    response.writeHead(found ? 200 : 404).end(JSON.stringify(found ?? {}));
+  });
+  t.after(() => engine[Symbol.asyncDispose]());
+  const clock = new FakeClock();
+  const images = new EngineImages(engine.client, clock);
+  let changed = Promise.withResolvers<void>();
+  const watching = images.watch(() => changed.resolve(), t.signal).catch(() => {});
+  await changed.promise;
+  return {
+    images,
+    clock,
+    announce: (id: string): Promise<void> => {
+      changed = Promise.withResolvers();
+      events?.write(`${JSON.stringify({ Actor: { ID: id && `sha256:${id}` } })}\n`);
+      return changed.promise;
+    },
+    endEvents: () => {
+      events?.end();
+      return watching;
+    },
+    /** Since the last call. */
+    calls: () =>
+      engine.asked
+        .splice(0)
+        .filter(({ call }) => call.includes("/images/"))
+        .map(({ call, query }) =>
+          query.has("filters") ? "own" : (/sha256%3A(\w+)/.exec(call)?.[1] ?? "all"),
+        ),
+  };
+}
+
+test("the list tells marks beside a name of the user, and knows such an image without its mark", async (t) => {
+  const held = [
+    { ...imageOf("a", mark("a")), RepoDigests: ["weft.invalid/kept@sha256:a"] },
+    imageOf("local", "app:latest", mark("b")),
+    { ...imageOf("c", mark("c")), RepoDigests: ["lan/app@sha256:manifest"] },
   ];
-  await using engine = await FakeEngineSocket.serve((_, response) =>
-    response.end(JSON.stringify(rows)),
-  );
-  const images = new EngineImages(engine.client);
-  const { marked, shared } = await images.list();
+  const { images, announce } = await engineWith(t, held);
+  const { marked, shared } = await images.list([]);
   assert.deepEqual([...marked], ["sha256:a", "sha256:b", "sha256:c"]);
   assert.deepEqual([...shared], ["sha256:b", "sha256:c"]);
-  rows = [{ Id: "sha256:local", RepoTags: ["app:latest"] }];
-  assert.deepEqual([...(await images.list()).all], ["sha256:local", "sha256:b"]);
+  held.splice(0, 3, imageOf("local", "app:latest"));
+  await announce("");
+  assert.deepEqual([...(await images.list(["sha256:a", "sha256:b"])).held], ["sha256:b"]);
+});
+
+test("the Engine never lists all images for a report, and inspects only those that have changed", async (t) => {
+  const held = [imageOf("a", mark("a")), imageOf("b", "app:1"), imageOf("other", "other:1")];
+  const { images, announce, calls, clock } = await engineWith(t, held);
+  const report = async () => [...(await images.list(["sha256:a", "sha256:b"])).held].join();
+  assert.deepEqual([await report(), calls()], ["sha256:a,sha256:b", ["own", "a", "b"]]);
+  assert.deepEqual([await report(), await images.builds(), calls()], ["sha256:a,sha256:b", [], []]);
+  held.splice(1, 1);
+  await announce("b");
+  assert.deepEqual([await report(), calls()], ["sha256:a", ["b"]]);
+  held.shift();
+  clock.advance(RENEW_MS);
+  assert.deepEqual([await report(), calls()], ["", ["own", "a", "b"]]);
+});
+
+test("only the first transfer lists all images, and each one while the events are missing", async (t) => {
+  const held = [imageOf("a")];
+  const { images, announce, calls, endEvents } = await engineWith(t, held);
+  assert.deepEqual([await images.layerKeys(), calls()], [layerKeysOf(["a"]), ["all", "a"]]);
+  held.splice(0, 1, imageOf("b"));
+  for (const id of ["a", "b"]) await announce(id);
+  assert.deepEqual([await images.layerKeys(), calls()], [layerKeysOf(["b"]), ["a", "b"]]);
+  await endEvents();
+  for (const id of ["c", "d"]) {
+    held.splice(0, 1, imageOf(id));
+    assert.deepEqual(await images.layerKeys(), layerKeysOf([id]));
+  }
 });
 
 test("an export's tag is no name of the user, and goes if a crash has left it", async () => {
@@ -102,7 +186,10 @@ test("an export's tag is no name of the user, and goes if a crash has left it", 
   await using engine = await FakeEngineSocket.serve(({ url = "" }, response) =>
     response.end(JSON.stringify(url.includes("/images/json") ? [image] : image)),
   );
-  assert.deepEqual([...(await new EngineImages(engine.client).list()).shared], []);
+  assert.deepEqual(
+    [...(await new EngineImages(engine.client, new FakeClock()).list([])).shared],
+    [],
+  );
   const changes = engine.asked.map(({ call }) => call).filter((call) => !call.startsWith("GET"));
   assert.deepEqual(changes, [`DELETE /images/${left}`]);
 });
@@ -128,7 +215,7 @@ test("a pulled image is removed by its digest, unless the user has a tag for it"
     await using engine = await FakeEngineSocket.serve((_, response) =>
       response.end(JSON.stringify({ ...BUILT, RepoTags })),
     );
-    await new EngineImages(engine.client).remove(name);
+    await new EngineImages(engine.client, new FakeClock()).remove(name);
     assert.equal(engine.asked.filter(({ call }) => call.startsWith("DELETE")).length, deletions);
   }
 });

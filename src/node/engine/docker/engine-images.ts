@@ -4,14 +4,15 @@
  * the user's.
  */
 
+import type { Clock } from "../../../base/clock.ts";
 import { recordOf } from "../../../base/data/decode.ts";
 import { SystemError } from "../../../base/errors.ts";
 import { isBuildName } from "../../../shared/cluster/build-names.ts";
 import type { PinnedImage } from "../../../shared/cluster/objects.ts";
 import {
   type DockerImage,
+  decodeEvent,
   decodeImage,
-  decodeImageRows,
   decodeLoadProgress,
 } from "../../../shared/docker/engine-objects.ts";
 import { isExportName } from "../../../shared/docker/export-names.ts";
@@ -28,6 +29,7 @@ import { HeldLayers } from "./held-layers.ts";
 import { ImageExports } from "./image-exports.ts";
 import { inspectImage } from "./inspect-image.ts";
 import { jsonLines } from "./json-lines.ts";
+import { TrackedImages } from "./tracked-images.ts";
 import { withoutTags } from "./untagged-archive.ts";
 
 /** No registry can have this name (RFC 6761). The tag is the image's ID in the cluster, which may not be this Engine's. */
@@ -36,7 +38,7 @@ const DIGEST_PREFIX = "sha256:";
 const LOADED = "Loaded image ID: ";
 const EVENTS = JSON.stringify({
   type: ["image"],
-  event: ["tag", "untag", "delete", "load", "pull", "prune"],
+  event: ["tag", "untag", "delete", "load", "import", "pull", "prune"],
 });
 
 type ImageNames = Pick<DockerImage, "Id" | "RepoTags" | "RepoDigests">;
@@ -45,13 +47,15 @@ export class EngineImages implements ImageStore {
   readonly #client: EngineClient;
   readonly #exports: ImageExports;
   readonly #layers: HeldLayers;
+  readonly #tracked: TrackedImages;
   /** This Engine's IDs by those of the cluster. They differ if the image comes from the other kind of store. */
   readonly #localIDs = new Map<string, string>();
 
-  constructor(client: EngineClient) {
+  constructor(client: EngineClient, clock: Clock) {
     this.#client = client;
     this.#exports = new ImageExports(client);
     this.#layers = new HeldLayers(client, this.#exports);
+    this.#tracked = new TrackedImages(client, clock);
   }
 
   async named(name: string): Promise<PinnedImage | undefined> {
@@ -82,6 +86,20 @@ export class EngineImages implements ImageStore {
   }
 
   async load(
+    image: PinnedImage,
+    archive: AsyncIterable<Uint8Array>,
+    signal: AbortSignal,
+  ): Promise<void> {
+    try {
+      await this.#load(image, archive, signal);
+    } catch (error) {
+      // The Engine may have lost a layer without an event.
+      this.#layers.changes.lose();
+      throw error;
+    }
+  }
+
+  async #load(
     image: PinnedImage,
     archive: AsyncIterable<Uint8Array>,
     signal: AbortSignal,
@@ -117,7 +135,8 @@ export class EngineImages implements ImageStore {
       this.#layers.noteLoad(loaded.Id, loaded.RootFS.Layers, completed.layers);
       if (hasUsersName(loaded)) return;
       const query = { repo: REPOSITORY, tag: tagOf(image.id) };
-      return void (await this.#client.call("POST", `/images/${loaded.Id}/tag`, { query }));
+      await this.#client.call("POST", `/images/${loaded.Id}/tag`, { query });
+      return this.#tracked.changes.note(loaded.Id);
     }
     throw new SystemError("the archive has another image");
   }
@@ -133,9 +152,8 @@ export class EngineImages implements ImageStore {
   }
 
   async builds(): Promise<readonly string[]> {
-    const query = { filters: JSON.stringify({ reference: ["weft.invalid/*/*"] }) };
-    const rows = decodeImageRows(await this.#client.call("GET", "/images/json", { query }));
-    return rows.flatMap(({ RepoTags }) => RepoTags.filter(isBuildName));
+    const images = await this.#tracked.read([]);
+    return images.flatMap(({ RepoTags }) => RepoTags.filter(isBuildName));
   }
 
   async remove(name: string): Promise<void> {
@@ -148,29 +166,37 @@ export class EngineImages implements ImageStore {
     await this.#client.call("DELETE", `/images/${encodeURIComponent(name)}`, init);
   }
 
-  async list(): Promise<ImageList> {
+  async list(imageIDs: readonly string[]): Promise<ImageList> {
     // An image that is recognized during the call may be missing from its answer.
     const known = [...this.#localIDs];
-    // Without `all`, the classic store omits an image without a tag if another image was built on it.
-    const answer = await this.#client.call("GET", "/images/json", { query: { all: true } });
-    const rows = decodeImageRows(answer);
-    await this.#exports.sweep(rows.flatMap(({ RepoTags }) => RepoTags));
-    const localIDs = new Set(rows.map(({ Id }) => Id));
+    const images = await this.#tracked.read([...imageIDs, ...this.#localIDs.values()]);
+    await this.#exports.sweep(images.flatMap(({ RepoTags }) => RepoTags));
+    const localIDs = new Set(images.map(({ Id }) => Id));
     for (const [id, localID] of known) if (!localIDs.has(localID)) this.#localIDs.delete(id);
-    for (const row of rows) for (const id of marksOf(row)) this.recognize(id, row.Id);
+    for (const image of images) for (const id of marksOf(image)) this.recognize(id, image.Id);
     return {
-      all: new Set([...localIDs, ...this.#localIDs.keys()]),
-      marked: new Set(rows.flatMap(marksOf)),
-      shared: new Set(rows.filter(hasUsersName).flatMap(marksOf)),
+      held: new Set(imageIDs.filter((id) => localIDs.has(id) || this.#localIDs.has(id))),
+      marked: new Set(images.flatMap(marksOf)),
+      shared: new Set(images.filter(hasUsersName).flatMap(marksOf)),
     };
   }
 
   async watch(onChange: () => void, signal: AbortSignal): Promise<void> {
     const init = { query: { filters: EVENTS }, signal };
     const events = await this.#client.stream("GET", "/events", init);
+    const readers = [this.#tracked.changes, this.#layers.changes];
     // The Engine reports nothing that happened before its answer.
-    onChange();
-    for await (const _chunk of events) onChange();
+    for (const changes of readers) changes.setWatched(true);
+    try {
+      onChange();
+      for await (const json of jsonLines(events)) {
+        const { ID } = decodeEvent(json).Actor;
+        for (const changes of readers) changes.note(ID);
+        onChange();
+      }
+    } finally {
+      for (const changes of readers) changes.setWatched(false);
+    }
   }
 
   async #find(imageID: string): Promise<DockerImage | undefined> {

@@ -1,9 +1,13 @@
-/** Knows the layers that the Engine has. Its list of images omits them, so each image is inspected once. */
+/**
+ * Knows the layers that the Engine has. The first transfer needs a list of all images, and later ones follow the events.
+ * The list omits the layers, so each image is inspected once.
+ */
 import { SystemError } from "../../../base/errors.ts";
 import { decodeImageRows, decodeInfo } from "../../../shared/docker/engine-objects.ts";
 import { LAYER_KEYS_MAX, layerKeysOf } from "../../../shared/protocol/layer-keys.ts";
 import type { Descriptor } from "../image-parts.ts";
 import type { EngineClient } from "./engine-client.ts";
+import { ImageChanges } from "./image-changes.ts";
 import type { ImageExports } from "./image-exports.ts";
 import { inspectImage } from "./inspect-image.ts";
 import { hasContainerdStore } from "./store-kind.ts";
@@ -15,9 +19,10 @@ interface Layers {
 }
 
 export class HeldLayers {
+  readonly changes = new ImageChanges();
   readonly #client: EngineClient;
   readonly #exports: Pick<ImageExports, "describe">;
-  /** By the image's ID. */
+  /** By the image's ID, the newest last. */
   #images = new Map<string, Layers>();
 
   constructor(client: EngineClient, exports: Pick<ImageExports, "describe">) {
@@ -25,12 +30,10 @@ export class HeldLayers {
     this.#exports = exports;
   }
 
-  /** Beyond the limit, the layers of the newest images count. The Engine lists those first. */
+  /** Beyond the limit, the layers of the newest images count. */
   async keys(): Promise<readonly string[]> {
-    const rows = decodeImageRows(await this.#client.call("GET", "/images/json"));
-    const entries = rows.map(async ({ Id }) => [Id, await this.#layersOf(Id)] as const);
-    this.#images = new Map(await Promise.all(entries));
-    const all = new Set([...this.#images.values()].flatMap(({ keys }) => keys));
+    await this.changes.read((changed) => (changed ? this.#inspect(changed) : this.#list()));
+    const all = new Set([...this.#images.values()].reverse().flatMap(({ keys }) => keys));
     return [...all].slice(0, LAYER_KEYS_MAX);
   }
 
@@ -46,6 +49,21 @@ export class HeldLayers {
     if (imageID === undefined || layers === undefined) throw lacksLayer();
     layers.blobs ??= await this.#describe(imageID, signal);
     return layers.blobs.slice(0, diffIDs.length);
+  }
+
+  /** The Engine lists the newest images first. */
+  async #list(): Promise<void> {
+    const rows = decodeImageRows(await this.#client.call("GET", "/images/json"));
+    const entries = rows.map(async ({ Id }) => [Id, await this.#layersOf(Id)] as const);
+    this.#images = new Map((await Promise.all(entries)).reverse());
+  }
+
+  async #inspect(idsOrNames: readonly string[]): Promise<void> {
+    for (const idOrName of idsOrNames) {
+      const image = await inspectImage(this.#client, idOrName);
+      if (image === undefined) this.#images.delete(idOrName);
+      else if (!this.#images.has(image.Id)) this.noteLoad(image.Id, image.RootFS.Layers, undefined);
+    }
   }
 
   async #describe(imageID: string, signal: AbortSignal): Promise<readonly Descriptor[]> {

@@ -84,9 +84,10 @@ export class FakeImages implements ImageStore {
     if (!this.#isNamed(id) && !this.marked.has(id)) this.all.delete(id);
   }
 
-  async list(): Promise<ImageList> {
+  async list(imageIDs: readonly string[]): Promise<ImageList> {
     const shared = new Set([...this.marked].filter((id) => this.#isNamed(id)));
-    return { all: new Set(this.all), marked: new Set(this.marked), shared };
+    const held = new Set(imageIDs.filter((id) => this.all.has(id)));
+    return { held, marked: new Set(this.marked), shared };
   }
 
   async watch(onChange: () => void, signal: AbortSignal): Promise<void> {
