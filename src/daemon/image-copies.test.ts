@@ -538,6 +538,19 @@ test("an image without an archive is reported, then its loss at once, until it i
   await passUntil(() => problems().length === 0);
 });
 
+test("a slow archive is no problem, and its node keeps its turn", async (t) => {
+  const { n3, problems, passLeaderTime, settle, archivers } = await cluster(t, "n3");
+  const slow = new PassThrough();
+  n3.configOf = () => slow;
+  for (let seconds = 0; seconds < 300; seconds += 10) {
+    await passLeaderTime(10_000);
+    assert.deepEqual(problems(), []);
+  }
+  slow.end(`<${IMAGE.id}>`);
+  await settle(() => archivers() === "n1 n3");
+  assert.equal(n3.exports, 1);
+});
+
 test("an image is not called lost while a node has yet to answer", async (t) => {
   const { sessions, broker, problems, store, settle, leaderClock } = await cluster(t, "n3");
   sessions.delete("n3");

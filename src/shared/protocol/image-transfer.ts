@@ -44,6 +44,8 @@ export interface ImageReport {
   /** The images that the node can send, from its Engine or from an archive. */
   readonly imageIds: string[];
   readonly archivedIds: string[];
+  /** The requested archives that the node is writing, or will write next. An archive that has failed is not among them. */
+  readonly pendingIds: string[];
 }
 
 /** A node's answers to the leader's messages about images. */

@@ -36,7 +36,7 @@ export function imageCauses({ spec, previousSpec, imageProblems = {} }: Service)
     };
     const unarchived = {
       problem: `no node has an archive of ${image}, so a prune can remove its last copy`,
-      fix: "Make room on the disk of /var/lib/weft. The nodes' logs have the reason.",
+      fix: "The nodes' logs have the reason, such as a full disk under /var/lib/weft.",
     };
     const texts = problem === "lost" ? lost : unarchived;
     return cause({ kind: "image", severity: "warning", ...texts });

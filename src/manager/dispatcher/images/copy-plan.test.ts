@@ -14,6 +14,7 @@ async function askedOf(states: readonly State[], image = IMAGE): Promise<string[
     nodeID: `n${index + 1}`,
     held: new Set(state === "lacks" ? [] : [image.id]),
     archived: new Set(state === "archived" ? [image.id] : []),
+    pending: new Set<string>(),
   }));
   for (const { nodeID: id } of nodes) await store.update((tx) => tx.put("node", makeNode({ id })));
   let last: ArchivePlan = { asked: new Map(), passed: [] };

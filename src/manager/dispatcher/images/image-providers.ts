@@ -68,6 +68,7 @@ export class ImageProviders {
       answered: answer.question,
       held: listed(answer.imageIds),
       archived: listed(answer.archivedIds),
+      pending: listed(answer.pendingIds),
     });
     // A new image has one copy, and a prune may follow its deploy.
     const isNew = (id: string) => !this.#plans.has(id);
@@ -186,5 +187,5 @@ export class ImageProviders {
 }
 
 function unanswered({ nodeID }: ImageSession): Omit<Inventory, "list" | "question"> {
-  return { nodeID, answered: 0, held: new Set(), archived: new Set() };
+  return { nodeID, answered: 0, held: new Set(), archived: new Set(), pending: new Set() };
 }

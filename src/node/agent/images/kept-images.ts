@@ -108,20 +108,20 @@ export class KeptImages {
     const imageIDs = images.map(({ id }) => id);
     const { held: inEngine, marked, shared } = await store.list(imageIDs);
     const held = imageIDs.filter((id) => inEngine.has(id) || archived.has(id));
-    report({ imageIds: held, archivedIds: [...archived] });
-    // A newer list has marked the loop dirty, and may need the images that this one lacks.
-    if (images !== this.#wanted.images || this.#isStopped) return;
     const due = images.filter(({ id, isRequired }) => isRequired && !archived.has(id));
     const open = due.filter(({ id }) => !failed.has(id));
+    report({ imageIds: held, archivedIds: [...archived], pendingIds: open.map(({ id }) => id) });
+    // A newer list has marked the loop dirty, and may need the images that this one lacks.
+    if (images !== this.#wanted.images || this.#isStopped) return;
     // The node's own images come first, because they may be the only copies.
     const next = open.find(({ id }) => inEngine.has(id)) ?? open[0];
-    if (next !== undefined && !wasArchiving) void this.#archive(next, failed);
+    if (next !== undefined && !wasArchiving) void this.#archive(next);
     const surplus = [...marked].filter((id) => shared.has(id) || !held.includes(id));
     await Promise.all(surplus.map((id) => store.release(id)));
   }
 
   /** The archive comes from the node's own Engine, which has checked a fetched image. */
-  async #archive(image: PinnedImage, failed: Set<string>): Promise<void> {
+  async #archive(image: PinnedImage): Promise<void> {
     const { store, log, fetch } = this.#components;
     const [imageID, abort] = [image.id, new AbortController()];
     this.#archiving = { imageID, abort };
@@ -131,7 +131,8 @@ export class KeptImages {
       await this.#writes.ensure(imageID);
     } catch (error) {
       if (abort.signal.aborted) return;
-      failed.add(imageID);
+      // A list that has arrived meanwhile brings no attempt, so that the leader learns of the failure.
+      this.#wanted?.failed.add(imageID);
       log.warn("this node cannot keep an archive of an image", {
         imageID,
         reason: error,
