@@ -23,7 +23,7 @@ import { NodeImages } from "../node/agent/images/node-images.ts";
 import { TaskImage } from "../node/agent/images/task-image.ts";
 import type { EnsureImageInit } from "../node/engine/engine.ts";
 import { FakeImages } from "../node/engine/testing/fake-images.ts";
-import type { ImageCopy } from "../shared/cluster/objects.ts";
+import type { ImageCopy, TaskState } from "../shared/cluster/objects.ts";
 import { makeNode, makeService, makeTask } from "../shared/cluster/testing/factories.ts";
 import { HeldImagesSchema } from "../shared/protocol/gen/weft_pb.ts";
 import { layerKeysOf } from "../shared/protocol/layer-keys.ts";
@@ -536,6 +536,50 @@ test("an image without an archive is reported, then its loss at once, until it i
 
   n2.all.add(IMAGE.id);
   await passUntil(() => problems().length === 0);
+});
+
+test("the second archive waits without a problem until the tasks run, or for five minutes", async (t) => {
+  for (const ending of ["running", "time"]) {
+    const {
+      start,
+      store,
+      service,
+      problems,
+      passLeaderTime,
+      settle,
+      until,
+      archivers,
+      broker,
+      n2,
+    } = await cluster(t, "n1");
+    await start("n2");
+    await until(() => broker.providers.of(IMAGE.id).length === 2);
+    const [task = assert.fail()] = store.view().tasksOfService(service.id);
+    const enter = (state: TaskState) =>
+      store.update((tx) => tx.put("task", { ...task, status: { ...task.status, state } }));
+    await enter("starting");
+    for (let seconds = 0; seconds < 280; seconds += 20) {
+      await passLeaderTime(20_000);
+      assert.deepEqual(
+        [broker.providers.isAskedToArchive("n2", IMAGE.id), n2.exports, problems()],
+        [false, 0, []],
+      );
+    }
+    if (ending === "running") await enter("running");
+    for (const ms of ending === "running" ? [2_000] : [60_000, 2_000]) await passLeaderTime(ms);
+    assert.ok(broker.providers.isAskedToArchive("n2", IMAGE.id));
+    await settle(() => archivers() === "n1 n2");
+  }
+});
+
+test("the second archive does not wait for a task on the only node with the image", async (t) => {
+  const { store, service, passLeaderTime, broker } = await cluster(t, "n1");
+  const task = makeTask({ serviceID: service.id, nodeID: "n1", spec: SPEC });
+  await store.update((tx) =>
+    tx.put("task", { ...task, status: { ...task.status, state: "starting" } }),
+  );
+  for (const ms of [0, 2_000]) await passLeaderTime(ms);
+  assert.ok(broker.providers.isAskedToArchive("n2", IMAGE.id));
 });
 
 test("a slow archive is no problem, and its node keeps its turn", async (t) => {

@@ -17,7 +17,7 @@ async function askedOf(states: readonly State[], image = IMAGE): Promise<string[
     pending: new Set<string>(),
   }));
   for (const { nodeID: id } of nodes) await store.update((tx) => tx.put("node", makeNode({ id })));
-  let last: ArchivePlan = { asked: new Map(), passed: [] };
+  let last: ArchivePlan = { asked: new Map(), passed: [], sinceMs: 0, isPostponed: false };
   return [0, 60_000, 120_000].map((nowMs) => {
     last = planArchives(store.view(), image, { nodes, last, isBeingCopied: false, nowMs });
     return [...last.asked.keys()].sort().join(" ");

@@ -158,6 +158,8 @@ export class ImageProviders {
       return [id, planArchives(store.view(), image, init)] as const;
     });
     this.#plans = new Map(plans);
+    // A task's start brings no plan.
+    if (plans.some(([, { isPostponed }]) => isPostponed)) this.#planSoon();
     if (!isIncomplete) this.#storeProblems(nodes);
     this.#sendLists(isCheck);
   }
