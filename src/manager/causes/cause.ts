@@ -60,7 +60,7 @@ export type Condition =
 /** How far a service's last deploy is. `deployStateOf` has the rules. */
 export type DeployState = "pending" | "done" | "failed";
 
-/** The texts contain no times, so they stay the same while the cause does. */
+/** A problem or a remark. Its texts contain no times, so they stay the same while the cause does. */
 export interface Cause {
   readonly kind: CauseKind;
   readonly severity: Severity;
@@ -68,6 +68,8 @@ export interface Cause {
   readonly problem: string;
   /** The advice, in whole sentences. Empty if none is known. */
   readonly fix: string;
+  /** The further advice that starts the ended tasks again. It fits only while the service has their version. */
+  readonly restart?: string;
   /** The advice has a command that changes the service's spec. That also starts its ended tasks again. */
   readonly changesSpec?: true;
   /** Only a user can end it, so `weft why --wait` does not wait for that. */
@@ -87,6 +89,11 @@ export interface Cause {
   readonly ports: readonly string[];
   /** The last lines of a task's log or of its health check. Only users of a manager's API may see them. */
   readonly output?: { readonly of: string; readonly lines: readonly string[] };
+}
+
+/** The whole advice of a present cause. */
+export function adviceOf({ fix, restart }: Cause): string {
+  return [fix, restart].filter(Boolean).join(" ");
 }
 
 /** The fields of a wait that ends by itself, as in each deploy. */

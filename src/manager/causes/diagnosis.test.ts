@@ -17,6 +17,7 @@ import {
   type TaskInit,
 } from "../../shared/cluster/testing/factories.ts";
 import { createMemoryStore } from "../store/testing/memory-store.ts";
+import { adviceOf } from "./cause.ts";
 import { deployStateOf } from "./deploy-state.ts";
 import { diagnoser } from "./diagnosis.ts";
 import { nodeCauses } from "./nodes/node-causes.ts";
@@ -63,7 +64,7 @@ async function examine(
     ...diagnosis,
     deploy: deployStateOf(snapshot, service, diagnosis, nowMs),
     problems: diagnosis.causes.map(({ problem }) => problem),
-    fix: diagnosis.causes[0]?.fix ?? "",
+    fix: diagnosis.causes.map(adviceOf)[0] ?? "",
     errorOf: (id: string) => errorOf(snapshot.get("task", id) as Task),
   };
 }

@@ -9,7 +9,6 @@ import { deployStateOf } from "../causes/deploy-state.ts";
 import { diagnoser } from "../causes/diagnosis.ts";
 import { rollbackOf } from "../causes/services/update-causes.ts";
 import { type Subject, subjectOf } from "../causes/subject.ts";
-import { restartAdvice } from "../causes/tasks/failure-causes.ts";
 import { failureOf, logOf } from "../causes/tasks/task-failure.ts";
 import { dueMsOf, isBetweenCrashes } from "../orchestrator/slots/restart-counts.ts";
 import { shouldRestart } from "../orchestrator/slots/restart-policy.ts";
@@ -74,7 +73,10 @@ function awaitsOutput(task: Task, nowMs: number): boolean {
   );
 }
 
-/** The last task's log may not have arrived, so that of an earlier one stands in for it. */
+/**
+ * The causes that the release keeps. They lack the advice to restart, which would start the earlier version after the undo.
+ * The last task's log may not have arrived, so that of an earlier one stands in for it.
+ */
 function causesOf(
   { snapshot, nowMs }: Trial,
   service: Service,
@@ -92,8 +94,7 @@ function causesOf(
     : failed.map(logOf).findLast(Boolean);
   return causes.map(({ problem, fix, output }, at) => ({
     problem,
-    // After the undo, that command would start the earlier version.
-    fix: fix.replace(restartAdvice(service.spec), "").trim(),
+    fix,
     ...defined({ output: output ?? (at === 0 ? earlier : undefined) }),
   }));
 }

@@ -123,6 +123,6 @@ function explained(failure: Cause, reason: Reason | undefined): Cause {
   const { checked, ...rest } = failure;
   const isReplaced =
     failure.kind === "unhealthy" || (checked !== undefined && reason.changesSpec === true);
-  const { changesSpec: _replaced, ...facts } = rest;
+  const { changesSpec: _replaced, restart: _restart, ...facts } = rest;
   return isReplaced ? { ...facts, fix: "" } : rest;
 }

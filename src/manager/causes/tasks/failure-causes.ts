@@ -108,7 +108,6 @@ function causeOf(subject: Subject, group: readonly FailingSlot[]): Cause {
   const worst = group.reduce((a, b) => (b.inRow > a.inRow ? b : a));
   const { failure, inRow, isFinal } = worst;
   const { spec } = subject.service;
-  const again = restartAdvice(spec);
   const hasStarted = failure.kind !== "cannot-start";
   const isRoutine = endOf(worst.tasks[0]) === "exit";
   const isPassing = hasStarted && inRow === 1 && !isFinal && subject.running.length > 0;
@@ -125,12 +124,12 @@ function causeOf(subject: Subject, group: readonly FailingSlot[]): Cause {
       ...(isFinal ? [policyText(worst.tasks[0])] : []),
     ].join(", "),
     ...present({ checked: failure.fix === "" ? CHECKED : "" }),
-    fix: isFinal && !failure.changesSpec ? `${failure.fix} ${again}`.trim() : failure.fix,
+    ...(isFinal && !failure.changesSpec && { restart: restartAdvice(spec) }),
     ...concerning(group.flatMap(({ tasks }) => tasks)),
   });
 }
 
-export function restartAdvice(spec: ServiceSpec): string {
+function restartAdvice(spec: ServiceSpec): string {
   return `Once the cause is gone, ${isJob(spec) ? "run the job" : "start it"} again with ${command("docker", "service", "update", "--force", spec.name)}.`;
 }
 

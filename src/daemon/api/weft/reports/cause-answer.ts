@@ -1,6 +1,11 @@
 /** A cause in the answers of `/weft/…`. */
 import { defined } from "../../../../base/data/defined.ts";
-import type { Cause, CauseKind, Severity } from "../../../../manager/causes/cause.ts";
+import {
+  adviceOf,
+  type Cause,
+  type CauseKind,
+  type Severity,
+} from "../../../../manager/causes/cause.ts";
 
 export type { Condition } from "../../../../manager/causes/cause.ts";
 
@@ -18,13 +23,13 @@ export interface CauseAnswer {
   readonly Ports: readonly string[];
 }
 
-/** Leaves out the cause's output, which only `/weft/why` has. */
+/** The cause as an answer, without its output, which only `/weft/why` has. */
 export function encodeCause(cause: Cause): CauseAnswer {
   return {
     Kind: cause.kind,
     Severity: cause.severity,
     Problem: cause.problem,
-    Fix: cause.fix,
+    Fix: adviceOf(cause),
     ...defined({ Checked: cause.checked }),
     TaskIDs: cause.taskIDs,
     NodeIDs: cause.nodeIDs,
