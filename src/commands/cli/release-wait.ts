@@ -6,7 +6,11 @@ import { plainText } from "../../base/text/plain-text.ts";
 import { command } from "../../base/text/shell-command.ts";
 import { shortList } from "../../base/text/short-list.ts";
 import type { WhyAnswer, WhyService } from "../../daemon/api/weft/reports/why-answer.ts";
-import type { ReleaseAnswer, StackAddress } from "../../daemon/api/weft/stacks/stack-answers.ts";
+import {
+  makingText,
+  type ReleaseAnswer,
+  type StackAddress,
+} from "../../daemon/api/weft/stacks/stack-answers.ts";
 import type { CommitAnswer } from "../../manager/releases/plan-answer.ts";
 import { addressLines, openPortWarnings } from "../deploy/address-text.ts";
 import { progressLines } from "../deploy/deploy-text.ts";
@@ -123,7 +127,7 @@ function isDecided({ own }: State): boolean {
 }
 
 function replaced({ committed, stack }: ReleaseWait, { own, releases: [last] }: State): Outcome {
-  const later = last && last !== own && `${last.User} has deployed release ${last.Number}`;
+  const later = last && last !== own && makingText(last.User, last.Number, last.Repeats);
   const cause = (own?.Result === "replaced" && own.Reason) || later || `${stack} is removed`;
   const lines = [plainText(`Release ${committed.Release} was replaced: ${cause}.`)];
   return { status: EXIT.wrong, lines, reason: "the release was replaced" };

@@ -342,6 +342,16 @@ describe("a failed release", () => {
     assert.equal(stack.releases[1]?.Reason, "bob has deployed release 3");
   });
 
+  it("that a rollback has replaced names it, and the rollback has its target's files", async () => {
+    await using stack = await ReleasedStack.start();
+    await stack.deploy([web("v1")], { Files: ["compose.yaml"], EnvFiles: [".env"] });
+    stack.cluster.pulled.add("slow");
+    await stack.deploy([web("slow")]);
+    await stack.rollBack(1);
+    assert.deepEqual(stack.releases[0]?.Files, ["compose.yaml", ".env"]);
+    assert.equal(stack.releases[1]?.Reason, "ada has rolled back to release 1");
+  });
+
   for (const [FailureAction, result, running] of [
     ["pause", "failed", "v2"],
     ["continue", "under way", "v2"],

@@ -24,7 +24,7 @@ export function planRollback(tx: Transaction, rollback: Rollback): Plan {
   });
   const returned = goBack(tx, { stack, specs, surplus: surplusOf(earlier, target), isForced, now });
   const stayed = returned.stayed.filter(({ as }) => as === "database");
-  const { files, commit, choices, number: repeats } = target;
+  const { files, envFiles, commit, choices, number: repeats } = target;
   const isAtTarget = target === releasesOf(earlier, stack).at(-1) && stayed.length === 0;
   return {
     answer: {
@@ -37,7 +37,7 @@ export function planRollback(tx: Transaction, rollback: Rollback): Plan {
     },
     written: {
       stack,
-      origin: { user, files, repeats, ...defined({ commit }) },
+      origin: { user, files, repeats, ...defined({ envFiles, commit }) },
       choices,
       earlier,
       names: specs.map(({ name }) => name),

@@ -45,7 +45,7 @@ function otherSourceOf(
   return missing?.length ? `with ${missing.join(" and ")}, which this deploy lacks` : undefined;
 }
 
-/** Whether a deploy without changes needs no record of its own. A rollback records only the names of the files. */
+/** Whether a deploy without changes needs no record of its own. A rollback counts only by the names of the files. */
 export function hasSameFiles(last: ReleaseOrigin, origin: ReleaseOrigin): boolean {
   const sourceOf = ({ envFiles = [], remotes = [] }: ReleaseOrigin) => [envFiles, remotes];
   const isRollback = (last.repeats ?? origin.repeats) !== undefined;

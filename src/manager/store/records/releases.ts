@@ -36,15 +36,15 @@ export interface Release extends ReleaseOrigin {
 export type Choice = "update stop-first" | "rollback stop-first" | "pause";
 
 export interface ReleaseOrigin {
-  /** As "ada@laptop". The client names it. */
+  /** The user who has made the release, as "ada@laptop". The client names it. */
   readonly user: string;
-  /** Without their directories, which differ between machines. */
+  /** The names of the stack's files, without their directories, which differ between machines. */
   readonly files: readonly string[];
-  /** The files with variables, such as `.env`. A rollback has none. */
+  /** The files with variables, such as `.env`. A rollback has those of its target. */
   readonly envFiles?: readonly string[];
   /** The remotes of the Git repository, as "team/shop". A rollback has none. */
   readonly remotes?: readonly string[];
-  /** Git's, as "251a1a0" or "251a1a0 with changes". */
+  /** The Git commit, as "251a1a0" or "251a1a0 with changes". */
   readonly commit?: string;
   /** The release that `weft rollback` has committed again. */
   readonly repeats?: number;

@@ -6,7 +6,7 @@ import { type Release, releasesOf } from "../../../../manager/store/records/rele
 import type { Snapshot } from "../../../../manager/store/store.ts";
 import { type Answer, type ApiCall, param } from "../../request/call.ts";
 import { requireManager } from "../../request/manager.ts";
-import type { ReleaseAnswer } from "./stack-answers.ts";
+import { makingText, type ReleaseAnswer } from "./stack-answers.ts";
 
 export function listReleases(call: ApiCall): Answer {
   const snapshot = requireManager(call.context).store.view();
@@ -23,7 +23,7 @@ function waitingCanaryOf(snapshot: Snapshot, stack: string, nowMs: number): stri
   return verdict.kind === "canary" ? verdict.service : undefined;
 }
 
-/** The newest comes first. */
+/** The stack's releases, the newest first. */
 export function releaseAnswers(snapshot: Snapshot, stack: string): readonly ReleaseAnswer[] {
   const releases = releasesOf(snapshot, stack);
   const running = runningRelease(snapshot, stack);
@@ -68,8 +68,9 @@ function endOf({ state }: Release, releases: readonly Release[]): Partial<Releas
     case "replaced": {
       const { at: EndedAt, by } = state;
       if ("service" in by) return { EndedAt, Reason: `another command has changed ${by.service}` };
-      const user = releases.find(({ number }) => number === by.release)?.user;
-      return { EndedAt, Reason: `${user ?? "somebody"} has deployed release ${by.release}` };
+      const { user = "somebody", repeats } =
+        releases.find(({ number }) => number === by.release) ?? {};
+      return { EndedAt, Reason: makingText(user, by.release, repeats) };
     }
   }
 }

@@ -92,3 +92,10 @@ export interface StayAnswer {
   /** For `refused`. */
   readonly Reason?: string;
 }
+
+/** Says who has made a release, and by which command. */
+export function makingText(user: string, number: number, repeats: number | undefined): string {
+  return repeats === undefined
+    ? `${user} has deployed release ${number}`
+    : `${user} has rolled back to release ${repeats}`;
+}
