@@ -46,6 +46,7 @@ async function wait(
   limitMs = 60_000,
 ) {
   let nowMs = 0;
+  let watched: readonly string[] = [];
   const ask = async (path: string) => {
     const second = seconds[Math.floor(nowMs / 1_000)] ?? seconds.at(-1) ?? assert.fail();
     if (second === "away") throw new UnavailableError("no leader");
@@ -59,9 +60,9 @@ async function wait(
     limitMs,
     ask,
     clock: { monotonic: () => nowMs, sleep: async (ms) => (nowMs += ms) },
-    watch: () => {},
+    watch: (lines) => void (watched = lines),
   });
-  return { ...outcome, text: outcome.lines.join("\n"), nowMs };
+  return { ...outcome, text: outcome.lines.join("\n"), nowMs, watched };
 }
 
 it("a colleague's healthy deploy is not the result of one's own release", async () => {
@@ -109,6 +110,13 @@ it("the report has the error of a service that the undo has removed", async () =
     text,
     /\| missing URL\n\nRelease 2 has failed: .*\nThe services are back at release 1\.$/,
   );
+});
+
+it("the wait calls a failed job failed after the undo too", async () => {
+  const Failure = { Service: "shop_job", IsUndone: true, Stayed: [] };
+  const services = [service("done", { Name: "shop_job" }), service("done")];
+  const { watched } = await wait([[[release(2, "failed", { Failure }), GOOD], services]]);
+  assert.deepEqual(watched, ["  shop_job  failed: ", "  shop_web  done: "]);
 });
 
 it("the report does not say that the services are back while one still fails", async () => {

@@ -155,13 +155,13 @@ async function awaitState(
     let pauseMs = PAUSE_MS_MAX;
     try {
       state = await askState(wait);
-      wait.watch(linesOf(state.why, "waiting for a leader"));
+      wait.watch(linesOf(state.why, "waiting for a leader", state.own));
       if (isFinal(state) && !state.why.Outdated) return state;
       pauseMs = Math.max(PAUSE_MS_MIN, PAUSE_FACTOR * (wait.clock.monotonic() - askedMs));
     } catch (error) {
       if (isLate && state === undefined) throw error;
       const line = `waiting for the manager: ${messageOf(error)}`;
-      wait.watch(linesOf({ ...(state?.why ?? NOTHING), Outdated: true }, line));
+      wait.watch(linesOf({ ...(state?.why ?? NOTHING), Outdated: true }, line, state?.own));
     }
     if (isLate && state !== undefined) return state;
     await wait.clock.sleep(Math.min(pauseMs, PAUSE_MS_MAX));
@@ -186,8 +186,15 @@ async function askWhy({ ask, stack, committed }: ReleaseWait): Promise<WhyAnswer
   return { ...why, Services: why.Services.filter(isJudged) };
 }
 
-function linesOf({ Services, Outdated }: WhyAnswer, state: string): readonly string[] {
-  return [...progressLines(Services), ...(Outdated ? [`  ${plainText(state)}`] : [])];
+function linesOf(
+  { Services, Outdated }: WhyAnswer,
+  state: string,
+  own?: ReleaseAnswer,
+): readonly string[] {
+  return [
+    ...progressLines(Services, own?.Failure?.Service),
+    ...(Outdated ? [`  ${plainText(state)}`] : []),
+  ];
 }
 
 /** A failure here must not change the verdict. */

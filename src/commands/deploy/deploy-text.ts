@@ -77,12 +77,15 @@ function actionText({ Action, Fields = [] }: PlannedService): string {
   }
 }
 
-export function progressLines(services: readonly WhyService[]): readonly string[] {
+/** One line for each service of a wait. `failed` names the service that has failed the release. */
+export function progressLines(services: readonly WhyService[], failed?: string): readonly string[] {
   return aligned(
-    services.map(({ Name, Summary, Causes: [cause], Waits = [], Deploy }) => {
+    services.map(({ Name, Summary, Causes: [cause], Waits = [], Rollback, Deploy }) => {
       const output = cause?.Kind === "unhealthy" ? (cause.Output?.Lines ?? []) : [];
       const problem = cause === undefined ? [] : [[cause.Problem, ...output].join(": ")];
-      const result = cause?.Kind === "rolled-back" ? "undone" : Deploy;
+      // An undo repeats no job, so the failed one has nothing left to do.
+      const own = Name === failed && Rollback === undefined ? "failed" : Deploy;
+      const result = cause?.Kind === "rolled-back" ? "undone" : own;
       const state = Deploy === "pending" ? "waiting" : result;
       return [Name, `${state}: ${[Summary, ...problem, ...Waits].join("; ")}`];
     }),
