@@ -687,6 +687,13 @@ it("a wait is a remark, and a problem if its step fails", async () => {
   );
 });
 
+it("a prepared task's wait for its start begins with the order, and blames no node", async () => {
+  const waitsAfter = async (afterMs: number) =>
+    (await examine(web(), [{ state: "ready" }], { afterMs })).remarks;
+  assert.deepEqual(await waitsAfter(0), []);
+  assert.deepEqual(await waitsAfter(3_600_000), ["the task waits for the start of its container"]);
+});
+
 describe("a fact that may be intended", () => {
   it("is no problem in any phase of a worker that exits with 0, and is one for a server", async () => {
     const ended = { state: "complete", desiredState: "shutdown" } as const;

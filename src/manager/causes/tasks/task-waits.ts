@@ -36,9 +36,11 @@ const CONNECTING_DRIVERS = new Set(["syslog", "fluentd", "gelf", "splunk"]);
 export function waitOf(task: Task, nowMs: number): string | undefined {
   const awaited = isWanted(task) ? awaitedBy(task, nowMs) : undefined;
   if (awaited === undefined) return undefined;
-  return task.status.findings?.waiting || waitedMs(task, nowMs) >= SILENT_WAIT_MS
-    ? `waits for ${awaited}`
-    : undefined;
+  const { state, findings } = task.status;
+  // A prepared task keeps its status when it gets the order to start, which is its last change.
+  const isOrdered = state === "ready" && task.desiredState !== "ready";
+  const ms = isOrdered ? nowMs - Date.parse(task.updatedAt) : waitedMs(task, nowMs);
+  return findings?.waiting || ms >= SILENT_WAIT_MS ? `waits for ${awaited}` : undefined;
 }
 
 export function waitedMs({ status }: Task, nowMs: number): number {
@@ -49,11 +51,11 @@ function awaitedBy(task: Task, nowMs: number): string | undefined {
   const { state, findings, unchecked } = task.status;
   const { step, error } = findings?.waiting ?? {};
   if (step !== undefined) return error === undefined ? AWAITED[step] : `${AWAITED[step]}: ${error}`;
-  if (state === "assigned" || state === "accepted") return "its node";
+  if (state === "assigned" || state === "accepted") return "the preparation of its container";
   if (state === "starting")
     return unchecked || findings?.listening ? "its program to listen" : "its health check to pass";
   if (state !== "ready") return undefined;
-  if (task.desiredState !== "ready") return "its node";
+  if (task.desiredState !== "ready") return "the start of its container";
   if (dueMsOf(task) > nowMs) return "the restart delay";
   const isHeld = LABELS.hold.of(task.serviceAnnotations.labels) === "prepared";
   return isHeld ? `the removal of the label ${LABELS.hold.name}` : "an earlier task to stop";
