@@ -1,12 +1,13 @@
 /** Decodes the request of a deploy. Pure. */
-import { type Json, listOf, recordOf } from "../../base/data/decode.ts";
 import { present } from "../../base/data/defined.ts";
 import { InvalidParameterError } from "../../base/errors.ts";
 import {
-  type Codec,
+  type Decoded,
   decodeValue,
   flag,
   labels,
+  list,
+  optional,
   required,
   struct,
   text,
@@ -42,7 +43,22 @@ export interface DeployRequest {
   readonly origin: ReleaseOrigin;
 }
 
-const settings = struct("weft.DeployRequest", {
+/** The settings as the file has them. Docker's CLI sends an empty text for a key that the file lacks. */
+const givenConfig = struct("swarm.UpdateConfig", {
+  order: optional("Order", text),
+  failureAction: optional("FailureAction", text),
+});
+const givenConfigs = struct("swarm.ServiceSpec", {
+  update: optional("UpdateConfig", givenConfig),
+  rollback: optional("RollbackConfig", givenConfig),
+});
+
+const deployRequest = struct("weft.DeployRequest", {
+  networks: required("Networks", list(networkCreateRequest), []),
+  secret: required("Secrets", list(secretSpec), []),
+  config: required("Configs", list(configSpec), []),
+  services: required("Services", list(serviceSpec), []),
+  given: required("Services", list(givenConfigs), []),
   prunes: required("Prune", flag, false),
   inactive: required("Inactive", texts, []),
   logins: required("Logins", labels, {}),
@@ -54,41 +70,22 @@ const settings = struct("weft.DeployRequest", {
   commit: required("Commit", text, ""),
 });
 
-export function decodeDeploy(stack: string, body: Json): DeployRequest {
-  const { files, envFiles, remotes, user, commit, ...others } = decodeValue(settings, body);
+export function decodeDeploy(stack: string, body: unknown): DeployRequest {
+  const { secret, config, services, given, ...settings } = decodeValue(deployRequest, body);
+  const { files, envFiles, remotes, user, commit, ...others } = settings;
   const origin = { files, user, ...present({ commit, envFiles, remotes }) };
   checkDefinitionSize("the release", origin);
-  const specs = decodeAll(serviceSpec, body["Services"]).map(inStoredForm);
-  const names = specs.map(({ name }) => name);
-  if (new Set(names).size < names.length)
+  const specs = services.map(inStoredForm);
+  if (new Set(specs.map(({ name }) => name)).size < specs.length)
     throw new InvalidParameterError("two services of the deploy have the same name");
-  const choices = listOf(body["Services"]).map((service, at) => [names[at], choicesIn(service)]);
-  return {
-    ...others,
-    stack,
-    networks: decodeAll(networkCreateRequest, body["Networks"]),
-    payloads: {
-      secret: decodeAll(secretSpec, body["Secrets"]),
-      config: decodeAll(configSpec, body["Configs"]),
-    },
-    specs,
-    choices: Object.fromEntries(choices) as DeployRequest["choices"],
-    origin,
-  };
+  const choices = Object.fromEntries(specs.map(({ name }, at) => [name, choicesIn(given[at])]));
+  return { ...others, stack, payloads: { secret, config }, specs, choices, origin };
 }
 
-function decodeAll<T>(codec: Codec<T>, bodies: unknown): readonly T[] {
-  return listOf(bodies).map((body) => decodeValue(codec, body));
-}
-
-/** Docker's CLI sends an empty text for a key that the file lacks. */
-function choicesIn(service: unknown): readonly Choice[] {
-  const [update, rollback] = ["UpdateConfig", "RollbackConfig"].map((key) =>
-    recordOf(recordOf(service)[key]),
-  );
+function choicesIn({ update, rollback }: Decoded<typeof givenConfigs> = {}): readonly Choice[] {
   return [
-    ...(update?.["Order"] === "stop-first" ? (["update stop-first"] as const) : []),
-    ...(rollback?.["Order"] === "stop-first" ? (["rollback stop-first"] as const) : []),
-    ...(update?.["FailureAction"] === "pause" ? (["pause"] as const) : []),
+    ...(update?.order === "stop-first" ? (["update stop-first"] as const) : []),
+    ...(rollback?.order === "stop-first" ? (["rollback stop-first"] as const) : []),
+    ...(update?.failureAction === "pause" ? (["pause"] as const) : []),
   ];
 }

@@ -52,6 +52,23 @@ export const decodeInfo = decoder(
   }),
 );
 
+/** `GET /version`. */
+export const decodeVersions = decoder(object({ ApiVersion: text, MinAPIVersion: text }));
+
+/** `GET /distribution/{name}/json`, or its refusal. */
+export const decodeDistribution = decoder(
+  object({ Descriptor: object({ digest: text }), message: text }),
+);
+
+/** `GET /exec/{id}/json`. */
+export const decodeExec = decoder(object({ ContainerID: optionalText }));
+
+/** `GET /volumes`. */
+export const decodeVolumeList = decoder(object({ Volumes: list(json) }));
+
+/** A container, network or volume of which only the name counts. */
+export const decodeNamed = decoder(object({ Name: text }));
+
 const endpoint = object({
   NetworkID: text,
   EndpointID: text,
@@ -128,6 +145,7 @@ export type CreateRequest = ReturnType<typeof decodeCreateRequest>;
 export const decodeCreateRequest = decoder(
   object({
     Hostname: text,
+    Labels: json,
     HostConfig: object({ NetworkMode: text }),
     NetworkingConfig: object({ EndpointsConfig: dictionary(endpoint) }),
   }),
@@ -238,7 +256,9 @@ export const decodePullProgress = decoder(
 );
 
 /** The answer to a request that creates an object. The Swarm's objects have `ID`, the Engine's `Id`. */
-export const decodeCreated = decoder(object({ Id: optionalText, ID: optionalText }));
+export const decodeCreated = decoder(
+  object({ Id: optionalText, ID: optionalText, Warnings: texts }),
+);
 
 /** The answer with an error's status. */
 export const decodeRefusal = decoder(object({ message: optionalText }));

@@ -1,8 +1,8 @@
 /** The local Engine's API version, which Weft advertises as its own. */
 
-import * as v from "valibot";
 import type { Clock } from "../../../base/clock.ts";
 import { InvalidParameterError, SystemError } from "../../../base/errors.ts";
+import { decodeVersions } from "../../../shared/docker/engine-objects.ts";
 import type { EngineProxy } from "./engine-proxy.ts";
 
 /**
@@ -126,10 +126,10 @@ function compareVersions(a: string, b: string): number {
   return 0;
 }
 
-const versionAnswer = v.object({ ApiVersion: v.string(), MinAPIVersion: v.string() });
-
-/** Throws without a version. The request is repeated soon. */
+/** Reads the Engine's versions, and throws without them. The request is repeated soon. */
 function decodeVersion(value: unknown): EngineVersion {
-  if (!v.is(versionAnswer, value)) throw new SystemError("the Engine does not say its version");
-  return { apiVersion: value.ApiVersion, minAPIVersion: value.MinAPIVersion };
+  const { ApiVersion, MinAPIVersion } = decodeVersions(value);
+  if (ApiVersion === "" || MinAPIVersion === "")
+    throw new SystemError("the Engine does not say its version");
+  return { apiVersion: ApiVersion, minAPIVersion: MinAPIVersion };
 }

@@ -6,7 +6,7 @@
 
 import { isIPv4 } from "node:net";
 import { delay } from "../../../base/clock.ts";
-import { type Json, recordOf, stringsOf } from "../../../base/data/decode.ts";
+import { type Json, recordOf } from "../../../base/data/decode.ts";
 import { defined, present } from "../../../base/data/defined.ts";
 import {
   ConflictError,
@@ -32,6 +32,7 @@ import {
   type DockerNetwork,
   decodeConnectRequest,
   decodeContainer,
+  decodeCreated,
   decodeCreateRequest,
   decodeEndpoint,
   decodeRefusal,
@@ -54,9 +55,8 @@ const RELEASE_MS_MAX = 30_000;
 /** Replaces each of the cluster's networks in the request by its placeholder, with an address. */
 export async function postContainer(call: ApiCall): Promise<Answer> {
   const body = await bodyOf(call);
-  const json = jsonOf({ body });
-  refuseNewProblems(serviceLabelsOnContainer(recordOf(recordOf(json)["Labels"])));
-  const given = decodeCreateRequest(json);
+  const given = decodeCreateRequest(jsonOf({ body }));
+  refuseNewProblems(serviceLabelsOnContainer(given.Labels));
   const networks = await clusterNetworksOf(call, given);
   if (networks.length === 0) return await passOn(call, { body });
   const url = new URL(call.url, "http://weft");
@@ -85,8 +85,8 @@ export async function postContainer(call: ApiCall): Promise<Answer> {
 
 function withWarnings(answer: Answer, warnings: readonly string[]): Answer {
   if (answer?.status !== 201 || warnings.length === 0) return answer;
-  const body = recordOf(answer.body);
-  return { ...answer, body: { ...body, Warnings: [...stringsOf(body["Warnings"]), ...warnings] } };
+  const { raw, Warnings } = decodeCreated(answer.body);
+  return { ...answer, body: { ...raw, Warnings: [...Warnings, ...warnings] } };
 }
 
 export async function connectNetwork(call: ApiCall): Promise<Answer> {

@@ -1,9 +1,9 @@
 /** Finds the objects of this host that have the name of a task or service. They come first. */
 
-import { recordOf } from "../../../base/data/decode.ts";
 import { NotFoundError } from "../../../base/errors.ts";
 import { isName } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
+import { decodeNamed } from "../../../shared/docker/engine-objects.ts";
 import { SHORT_ID_LENGTH } from "../../../shared/docker/id-prefixes.ts";
 import { type EngineProxy, jsonOf } from "../engine/engine-proxy.ts";
 import { unversioned } from "../server/router.ts";
@@ -11,7 +11,7 @@ import { unversioned } from "../server/router.ts";
 export async function isLocalContainer(engine: EngineProxy, name: string): Promise<boolean> {
   const container = await described(engine, `/containers/${encodeURIComponent(name)}/json`);
   if (container === undefined) return false;
-  return container["Name"] === `/${name}` || name.length >= SHORT_ID_LENGTH;
+  return container.Name === `/${name}` || name.length >= SHORT_ID_LENGTH;
 }
 
 /** Refuses a request for a container, if the Engine could only take a name in the cluster for the beginning of an ID. */
@@ -41,11 +41,11 @@ export async function namesakeOf(
   const isInCluster = (kind: "network" | "volume") =>
     snapshot.list(kind).some(({ spec }) => spec.name === name);
   if (image !== undefined) return "an image";
-  if (network?.["Name"] === name || isInCluster("network")) return "a network";
+  if (network?.Name === name || isInCluster("network")) return "a network";
   return volume !== undefined || isInCluster("volume") ? "a volume" : undefined;
 }
 
 async function described(engine: EngineProxy, path: string) {
   const answer = await engine.get(path);
-  return answer.status === 200 ? recordOf(jsonOf(answer)) : undefined;
+  return answer.status === 200 ? decodeNamed(jsonOf(answer)) : undefined;
 }

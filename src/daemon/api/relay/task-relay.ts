@@ -12,6 +12,7 @@ import { commandLine } from "../../../base/text/shell-command.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import type { Service, Task } from "../../../shared/cluster/objects.ts";
 import { taskName } from "../../../shared/cluster/tasks/task-names.ts";
+import { decodeCreated, decodeRefusal } from "../../../shared/docker/engine-objects.ts";
 import { errorHead, jsonOf } from "../engine/engine-proxy.ts";
 import type { ApiContext } from "../request/call.ts";
 import { clientSocketOf } from "../request/client-socket.ts";
@@ -197,7 +198,7 @@ export class TaskRelay {
       node: snapshot.get("node", task.nodeID ?? "")?.description?.hostname,
       program: programOf(body),
     });
-    const id = String(recordOf(jsonOf(answer))["Id"]);
+    const id = decodeCreated(jsonOf(answer)).Id;
     sendJson(response, 201, { Id: [task.id, id, this.#manager, this.#run].join(".") });
   }
 
@@ -222,7 +223,7 @@ export class TaskRelay {
       );
       const asked = askOver(connection, urlOf(operation), undefined);
       const answer = await asked.finally(() => late.cancel());
-      if (answer.status !== 200) throw new Error(String(recordOf(jsonOf(answer))["message"]));
+      if (answer.status !== 200) throw new Error(decodeRefusal(jsonOf(answer)).message);
       send(response, {
         status: 200,
         body: withFields(answer.body, fieldsOf(snapshot, named, clock.now())),

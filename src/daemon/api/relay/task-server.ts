@@ -4,9 +4,9 @@
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Duplex } from "node:stream";
-import { recordOf } from "../../../base/data/decode.ts";
 import { ForbiddenError, NotFoundError, UnavailableError } from "../../../base/errors.ts";
 import { createServer } from "../../../base/net/node-http.ts";
+import { decodeExec } from "../../../shared/docker/engine-objects.ts";
 import { errorHead, jsonOf } from "../engine/engine-proxy.ts";
 import { type EngineVersionCache, nearestVersion } from "../engine/engine-version.ts";
 import { inspectContainer } from "../networks/containers.ts";
@@ -96,9 +96,9 @@ export class TaskServer {
     );
   }
 
-  async #containerOfExec(execID: string): Promise<unknown> {
+  async #containerOfExec(execID: string): Promise<string | undefined> {
     if (!/^[0-9a-f]{64}$/.test(execID)) return undefined;
     const answer = await this.#context.engine.get(`/exec/${execID}/json`);
-    return answer.status === 200 ? recordOf(jsonOf(answer))["ContainerID"] : undefined;
+    return answer.status === 200 ? decodeExec(jsonOf(answer)).ContainerID : undefined;
   }
 }

@@ -61,6 +61,21 @@ export async function readRequest<T>(call: ApiCall, codec: Codec<T>): Promise<T>
   return decodeText(codec, (await bodyOf(call)).toString("utf8"));
 }
 
+/** Adds a value to the request, for the leader's handler. */
+export function attachValue<T>(
+  { request }: ApiCall,
+  header: string,
+  codec: Codec<T>,
+  value: T,
+): void {
+  request.headers[header] = encodeURIComponent(JSON.stringify(codec.encode(value)));
+}
+
+/** Decodes the value that `attachValue` has added, here or on another manager. */
+export function attachedValue<T>({ request }: ApiCall, header: string, codec: Codec<T>): T {
+  return decodeText(codec, decodeURIComponent(String(request.headers[header] ?? "")));
+}
+
 export interface PassOnOptions extends ForwardOptions {
   readonly url?: string;
 }

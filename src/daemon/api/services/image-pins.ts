@@ -5,7 +5,6 @@
  * when the user has named it. So a write takes the local image after such a lookup. `pinWithoutLookup` has the exceptions.
  */
 
-import * as v from "valibot";
 import {
   type FoundImage,
   haveSameImage,
@@ -17,6 +16,17 @@ import {
 } from "../../../manager/control/services/stored-images.ts";
 import { findService } from "../../../manager/store/queries/finders.ts";
 import { isBuildName } from "../../../shared/cluster/build-names.ts";
+import {
+  type Codec,
+  checked,
+  demanded,
+  flag,
+  struct,
+  structOf,
+  text,
+  unlessEmpty,
+} from "../../../shared/cluster/objects/schema.ts";
+import type { PinnedImage } from "../../../shared/cluster/objects.ts";
 import { type Service, type ServiceSpec, serviceSpec } from "../../../shared/cluster/objects.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
 import { stackOf } from "../../../shared/cluster/services/start-order.ts";
@@ -26,21 +36,37 @@ import { isFromRegistry } from "../../../shared/protocol/image-identity.ts";
 import { jsonOf } from "../engine/engine-proxy.ts";
 import { foundIn, type Lookup, lookupWith } from "../engine/image-lookups.ts";
 import { type ApiCall, readRequest } from "../request/call.ts";
+import { decodeText } from "../wire/parse-json.ts";
 import { findBuild } from "./stack-builds.ts";
 
 /** The header that carries the image to the leader. */
 const IMAGE_HEADER = "x-weft-image";
 const FIRST_CLI_WITHOUT_LOOKUP = 29;
 
-export const imagePin = v.object({
-  id: v.pipe(v.string(), v.regex(/^sha256:[0-9a-f]{64}$/)),
-  content: v.pipe(v.string(), v.length(64)),
-  architecture: v.string(),
-  isSpare: v.exactOptional(v.literal(true)),
+export const imagePin = structOf<PinnedImage>("weft.ImagePin", {
+  id: demanded(
+    "id",
+    checked(text, (id) => /^sha256:[0-9a-f]{64}$/.test(id), "it is no image's ID"),
+  ),
+  content: demanded(
+    "content",
+    checked(text, ({ length }) => length === 64, "it is no digest"),
+  ),
+  architecture: demanded("architecture", text),
+  isSpare: unlessEmpty("isSpare", flag as Codec<true>),
 });
-const foundImage = v.object({ image: imagePin, createdAt: v.string() });
+const foundImage = struct("weft.FoundImage", {
+  image: demanded("image", imagePin),
+  createdAt: demanded("createdAt", text),
+});
 
-export const imageChoice = v.union([foundImage, v.literal(STORED_DIGEST), v.literal(UNBUILT)]);
+/** A choice in a header for the leader. */
+export const imageChoice: Codec<NonNullable<ImageChoice>> = {
+  goType: "weft.ImageChoice",
+  encode: (choice) => choice,
+  decode: (value, at) =>
+    value === STORED_DIGEST || value === UNBUILT ? value : foundImage.decode(value, at),
+};
 
 /** Adds this manager's image to a client's request. The handler refuses an invalid request. */
 export async function attachImage(call: ApiCall): Promise<void> {
@@ -161,13 +187,12 @@ function pullsTag(stored: ServiceSpec, spec: ServiceSpec): boolean {
 }
 
 /** The image that `attachImage` has added, here or on another manager. */
-export function attachedImage({ request }: ApiCall): FoundImage | undefined {
-  const header = request.headers[IMAGE_HEADER];
-  const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), foundImage), header);
-  return parsed.success ? parsed.output : undefined;
+export function attachedImage(call: ApiCall): FoundImage | undefined {
+  const choice = attachedChoice(call);
+  return typeof choice === "object" ? choice : undefined;
 }
 
-export function attachedChoice(call: ApiCall): ImageChoice {
-  const keepsDigest = call.request.headers[IMAGE_HEADER] === JSON.stringify(STORED_DIGEST);
-  return keepsDigest ? STORED_DIGEST : attachedImage(call);
+export function attachedChoice({ request }: ApiCall): ImageChoice {
+  const header = request.headers[IMAGE_HEADER];
+  return header === undefined ? undefined : decodeText(imageChoice, String(header));
 }

@@ -3,7 +3,6 @@
  * one of the same name, and clients with an API version before 1.42 see only the Engine's.
  */
 
-import { listOf, recordOf } from "../../../base/data/decode.ts";
 import { UnavailableError } from "../../../base/errors.ts";
 import { newID, type VolumeID } from "../../../base/ids.ts";
 import { shortList } from "../../../base/text/short-list.ts";
@@ -19,6 +18,7 @@ import {
   type VolumeSecret,
   type VolumeSpec,
 } from "../../../shared/cluster/objects.ts";
+import { decodeVolumeList } from "../../../shared/docker/engine-objects.ts";
 import { jsonOf } from "../engine/engine-proxy.ts";
 import {
   type Answer,
@@ -27,6 +27,7 @@ import {
   boolParam,
   param,
   passOn,
+  readRequest,
   versionParam,
 } from "../request/call.ts";
 import { knowsVersion } from "../request/client-version.ts";
@@ -54,9 +55,8 @@ export async function listVolumes(call: ApiCall): Promise<Answer> {
   const filters = new Filters(readFilters(call.query));
   const named = filters.matching("name", snapshot.list("volume"), ({ spec }) => spec.name);
   const found = named.filter((volume) => isListed(volume, filters));
-  const listed = recordOf(body);
-  const volumes = [...listOf(listed["Volumes"]), ...found.map(encodeVolume)];
-  return { status: 200, body: { ...listed, Volumes: volumes } };
+  const { raw, Volumes } = decodeVolumeList(body);
+  return { status: 200, body: { ...raw, Volumes: [...Volumes, ...found.map(encodeVolume)] } };
 }
 
 export async function inspectVolume(call: ApiCall): Promise<Answer> {
@@ -90,7 +90,7 @@ export async function putVolume(call: ApiCall): Promise<Answer> {
     );
   }
   const version = versionParam(call.query, "swarm object");
-  const { spec } = decodeValue(volumeUpdateRequest, jsonOf({ body: await bodyOf(call) }));
+  const { spec } = await readRequest(call, volumeUpdateRequest);
   await manager.store.update((tx) => {
     const volume = volumeNamed(tx, param(call, "name"));
     checkSequence(volume, version);

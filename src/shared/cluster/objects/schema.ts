@@ -109,6 +109,22 @@ export function oneOf<const Word extends string>(
   };
 }
 
+/** A value with a further condition. `cause` says what a refused value is like, as "it is empty". The error does not quote it. */
+export function checked<T>(
+  codec: Codec<T>,
+  accepts: (value: T) => boolean,
+  cause: string,
+): Codec<T> {
+  return {
+    ...codec,
+    decode(value, at) {
+      const decoded = codec.decode(value, at);
+      if (accepts(decoded)) return decoded;
+      throw invalid(cause, at);
+    },
+  };
+}
+
 // ---- Composites ------------------------------------------------------------------------------
 
 export function list<T>(item: Codec<T>): Codec<readonly T[]> {
@@ -197,6 +213,18 @@ export function required<T>(wire: string, codec: Codec<T>, fallback: NoInfer<T>)
     fields: codec.fields,
     read: (value, at) => (isAbsent(value) ? fallback : codec.decode(value, at)),
     write: (value) => codec.encode(value ?? fallback),
+  };
+}
+
+/** A field whose absence is an error. */
+export function demanded<T>(wire: string, codec: Codec<T>): Field<T> {
+  const field = optional(wire, codec);
+  return {
+    ...field,
+    read(value, at) {
+      if (isAbsent(value)) throw invalid("it is missing", at);
+      return codec.decode(value, at);
+    },
   };
 }
 
@@ -300,6 +328,10 @@ function refusal(what: string, goType: string, at: At): InvalidParameterError {
   return new InvalidParameterError(
     `json: cannot unmarshal ${what} into ${where} of type ${goType}`,
   );
+}
+
+function invalid(cause: string, { path }: At): InvalidParameterError {
+  return new InvalidParameterError(`invalid ${path.join(".") || "request"}: ${cause}`);
 }
 
 function byLowerCase(value: object): ReadonlyMap<string, unknown> {

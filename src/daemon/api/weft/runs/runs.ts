@@ -1,33 +1,54 @@
 /** `/weft/runs`: the tasks of `weft run`. Their input and output take the relay, as those of `docker exec` do. */
 
-import * as v from "valibot";
 import { defined } from "../../../../base/data/defined.ts";
 import { InvalidParameterError } from "../../../../base/errors.ts";
 import { command } from "../../../../base/text/shell-command.ts";
 import { nodeName } from "../../../../manager/causes/words.ts";
 import type { OneOffState } from "../../../../manager/one-offs/one-off-state.ts";
+import {
+  checked,
+  type Decoded,
+  demanded,
+  list,
+  optional,
+  struct,
+  text,
+  texts,
+  uint32,
+} from "../../../../shared/cluster/objects/schema.ts";
 import { checkTemplates } from "../../../../shared/cluster/tasks/template.ts";
 import { nounOf } from "../../../../shared/cluster/volumes/copy-records.ts";
 import { setChange } from "../../changes/changed-object.ts";
-import { jsonOf } from "../../engine/engine-proxy.ts";
 import { programName } from "../../relay/exec-record.ts";
 import { type Answer, type ApiCall, bodyOf, param } from "../../request/call.ts";
 import { requireLeader } from "../../request/manager.ts";
+import { decodeText } from "../../wire/parse-json.ts";
 import { findSuggestedService } from "../reports/why-scope.ts";
 import type { RunAnswer, RunStateAnswer } from "./run-answers.ts";
 
-/** The task is stored and sent to its node as one object. A longer script belongs on the standard input. */
+/** The limit of a request, because its task is stored and sent as one object. A longer script belongs on the standard input. */
 const REQUEST_BYTES_MAX = 256 * 1024;
 
-const side = v.pipe(v.number(), v.integer(), v.minValue(0), v.maxValue(0xffff));
-const runRequest = v.object({
-  Command: v.pipe(v.array(v.string()), v.nonEmpty()),
-  Entrypoint: v.optional(v.string()),
-  Env: v.optional(v.array(v.pipe(v.string(), v.regex(/^[^=]+=/)))),
-  User: v.optional(v.string()),
-  Terminal: v.optional(v.object({ Rows: side, Columns: side })),
+const side = checked(uint32, (size) => size <= 0xffff, "it is above 65535");
+const variable = checked(
+  text,
+  (pair) => /^[^=]+=/.test(pair),
+  "a variable lacks the form NAME=VALUE",
+);
+const runRequest = struct("weft.RunRequest", {
+  Command: demanded(
+    "Command",
+    checked(texts, ({ length }) => length > 0, "it is empty"),
+  ),
+  Entrypoint: optional("Entrypoint", text),
+  Env: optional("Env", list(variable)),
+  User: optional("User", text),
+  Terminal: optional(
+    "Terminal",
+    struct("weft.Terminal", { Rows: demanded("Rows", side), Columns: demanded("Columns", side) }),
+  ),
 });
-export type RunRequest = v.InferOutput<typeof runRequest>;
+export type RunRequest = Decoded<typeof runRequest>;
 
 export async function postRun(call: ApiCall): Promise<Answer> {
   const { store, oneOffs } = requireLeader(call.context);
@@ -82,9 +103,7 @@ export function postRunEnd(call: ApiCall): Answer {
 function requestIn(body: Buffer): RunRequest {
   if (body.length > REQUEST_BYTES_MAX)
     throw new InvalidParameterError("the command is too long: send a script to its input instead");
-  const { success, output, issues } = v.safeParse(runRequest, jsonOf({ body }));
-  if (success) return output;
-  throw new InvalidParameterError(`invalid ${v.getDotPath(issues[0]) ?? "request"}`);
+  return decodeText(runRequest, body.toString("utf8"));
 }
 
 function encodeState(state: OneOffState): RunStateAnswer {

@@ -1,6 +1,5 @@
 /** `POST /weft/stacks/NAME/images`: commits the running release again, with other tags of its images. */
 import { text as readText } from "node:stream/consumers";
-import * as v from "valibot";
 import { InvalidParameterError } from "../../../../base/errors.ts";
 import { plainLine } from "../../../../base/text/plain-text.ts";
 import { withImage } from "../../../../manager/control/services/stored-images.ts";
@@ -14,23 +13,38 @@ import {
   formatImageReference,
   parseImageReference,
 } from "../../../../shared/cluster/image-names.ts";
-import { required, struct, text, texts } from "../../../../shared/cluster/objects/schema.ts";
+import {
+  demanded,
+  list,
+  optional,
+  required,
+  struct,
+  structOf,
+  text,
+  texts,
+} from "../../../../shared/cluster/objects/schema.ts";
 import type { ServiceSpec } from "../../../../shared/cluster/objects.ts";
-import { decoder, object, text as textField } from "../../../../shared/docker/fields.ts";
-import { type Answer, type ApiCall, param, readRequest } from "../../request/call.ts";
+import { decodeDistribution } from "../../../../shared/docker/engine-objects.ts";
+import {
+  type Answer,
+  type ApiCall,
+  attachedValue,
+  attachValue,
+  param,
+  readRequest,
+} from "../../request/call.ts";
 import { requireManager } from "../../request/manager.ts";
 import { choiceOfDeploy, imageChoice } from "../../services/image-pins.ts";
 import { commit, nowOf } from "./stack-deploys.ts";
 
 /** The header that carries the images to the leader. */
 const IMAGES_HEADER = "x-weft-new-images";
-const attached = v.pipe(
-  v.string(),
-  v.transform(decodeURIComponent),
-  v.parseJson(),
-  v.array(
-    v.object({ service: v.string(), image: v.string(), choice: v.exactOptional(imageChoice) }),
-  ),
+const newImages = list(
+  structOf<NewImage>("weft.NewImage", {
+    service: demanded("service", text),
+    image: demanded("image", text),
+    choice: optional("choice", imageChoice),
+  }),
 );
 /** The registry's error is cut here. */
 const ERROR_LENGTH_MAX = 300;
@@ -39,11 +53,8 @@ const imagesRequest = struct("weft.ImagesRequest", {
   images: required("Images", texts, []),
   user: required("User", text, ""),
 });
-const decodeLookup = decoder(
-  object({ Descriptor: object({ digest: textField }), message: textField }),
-);
 
-/** Runs on the manager that the client has called, whose Engine may have the only copy of an image. */
+/** Adds the new images to the request. Runs on the manager that the client has called, whose Engine may have the only copy of an image. */
 export async function attachNewImages(call: ApiCall): Promise<void> {
   const { images } = await readRequest(call, imagesRequest);
   await call.context.backend.life.settled();
@@ -60,24 +71,24 @@ export async function attachNewImages(call: ApiCall): Promise<void> {
       ...(earlier ? { image: earlier.image } : await findImage(call, spec, image)),
     });
   }
-  call.request.headers[IMAGES_HEADER] = encodeURIComponent(JSON.stringify(found));
+  attachValue(call, IMAGES_HEADER, newImages, found);
 }
 
 export async function postImages(call: ApiCall): Promise<Answer> {
   requireManager(call.context);
   const { user } = await readRequest(call, imagesRequest);
-  const images = v.parse(attached, call.request.headers[IMAGES_HEADER]);
+  const images = attachedValue(call, IMAGES_HEADER, newImages);
   return await commit(call, (tx) =>
     planImageRelease(tx, { stack: param(call, "name"), images, user, now: nowOf(call) }),
   );
 }
 
-/** One lookup serves all services, so a tag that moves meanwhile does not give them two versions. */
+/** Whether `resolved` is the image with a digest. One lookup serves all services, so a moving tag gives them one version. */
 function isDigestOf(image: string, resolved: string): boolean {
   return resolved.startsWith(`${formatImageReference(parseImageReference(image))}@`);
 }
 
-/** As in a deploy, the registry's digest counts first, and then this manager's own image. */
+/** Resolves an image. As in a deploy, the registry's digest counts first, and then this manager's own image. */
 async function findImage(
   call: ApiCall,
   stored: ServiceSpec,
@@ -94,7 +105,7 @@ async function findImage(
     signal,
     headers,
   );
-  const { Descriptor, message } = decodeLookup(JSON.parse(await readText(answer)));
+  const { Descriptor, message } = decodeDistribution(JSON.parse(await readText(answer)));
   if (answer.statusCode === 200) return { image: `${image}@${Descriptor.digest}` };
   const choice = await choiceOfDeploy(call, stored, withImage(stored, image));
   if (typeof choice === "object") return { image, choice };

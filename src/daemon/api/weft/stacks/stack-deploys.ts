@@ -1,7 +1,5 @@
 /** `/weft/stacks/NAME/plan` and `/weft/stacks/NAME/releases`: the same writes, as a trial and for real. */
 
-import * as v from "valibot";
-import { recordOf } from "../../../../base/data/decode.ts";
 import { createNetwork } from "../../../../manager/control/networks/network-writes.ts";
 import { type ImageChoice } from "../../../../manager/control/services/stored-images.ts";
 import type { PlanAnswer } from "../../../../manager/releases/plan-answer.ts";
@@ -17,9 +15,16 @@ import {
 } from "../../../../manager/releases/stack-writes.ts";
 import type { Transaction } from "../../../../manager/store/store.ts";
 import { trialOn } from "../../../../manager/store/trial.ts";
+import { type Codec, list, text } from "../../../../shared/cluster/objects/schema.ts";
 import { setChange } from "../../changes/changed-object.ts";
 import { addNetwork, checkLocalNames } from "../../networks/networks.ts";
-import { type Answer, type ApiCall, param } from "../../request/call.ts";
+import {
+  type Answer,
+  type ApiCall,
+  attachedValue,
+  attachValue,
+  param,
+} from "../../request/call.ts";
 import { readBody } from "../../request/http.ts";
 import { requireManager } from "../../request/manager.ts";
 import { choiceOfDeploy, imageChoice } from "../../services/image-pins.ts";
@@ -29,12 +34,16 @@ import { twinRefusals } from "./stack-twins.ts";
 
 /** The header that carries the images to the leader. */
 const IMAGES_HEADER = "x-weft-images";
-const attachedImages = v.pipe(
-  v.string(),
-  v.transform(decodeURIComponent),
-  v.parseJson(),
-  v.array(v.tuple([v.string(), imageChoice])),
-);
+/** A service's name and its image, as a list of two. */
+const serviceImage: Codec<readonly [string, ImageChoice]> = {
+  goType: "weft.ServiceImage",
+  encode: (pair) => pair,
+  decode(value, at) {
+    const [name, choice]: readonly unknown[] = Array.isArray(value) ? value : [];
+    return [text.decode(name, at), imageChoice.decode(choice, at)];
+  },
+};
+const attachedImages = list(serviceImage);
 
 export async function postStackPlan(call: ApiCall): Promise<Answer> {
   const manager = requireManager(call.context);
@@ -51,7 +60,7 @@ export async function postStackPlan(call: ApiCall): Promise<Answer> {
   return { status: 200, body };
 }
 
-/** Runs on the manager that the client has called, whose Engine has made the builds. */
+/** Adds the services' images to the request. Runs on the manager that the client has called, whose Engine has made the builds. */
 export async function attachImages(call: ApiCall): Promise<void> {
   const request = await readDeploy(call);
   await call.context.backend.life.settled();
@@ -60,7 +69,7 @@ export async function attachImages(call: ApiCall): Promise<void> {
   const found = await imagesOf(call, request);
   for (const spec of request.specs) refuseUnbuilt(found.get(spec.name), spec);
   const images = [...found].filter(([, image]) => image !== undefined);
-  call.request.headers[IMAGES_HEADER] = encodeURIComponent(JSON.stringify(images));
+  attachValue(call, IMAGES_HEADER, attachedImages, images);
 }
 
 export async function postRelease(call: ApiCall): Promise<Answer> {
@@ -69,7 +78,7 @@ export async function postRelease(call: ApiCall): Promise<Answer> {
   refuse(await takenNames(call, request));
   const deploy: Omit<Deploy, "now"> = {
     ...request,
-    images: new Map(v.parse(attachedImages, call.request.headers[IMAGES_HEADER])),
+    images: new Map(attachedValue(call, IMAGES_HEADER, attachedImages)),
     addNetwork: (tx, network) => addNetwork(tx, manager, network),
   };
   return await commit(call, (tx) => planDeploy(tx, { ...deploy, now: nowOf(call) }));
@@ -111,10 +120,10 @@ export async function commit(call: ApiCall, planIn: (tx: Transaction) => Plan): 
   return { status: 200, body };
 }
 
-/** A larger request is refused. It has the content of all configs and secrets of a stack. */
+/** The limit of a deploy's request, which has the content of all configs and secrets of a stack. */
 const BODY_BYTES_MAX = 32 * 1024 * 1024;
 
 export async function readDeploy(call: ApiCall): Promise<DeployRequest> {
   const bytes = await readBody(call.request, call.response, BODY_BYTES_MAX);
-  return decodeDeploy(param(call, "name"), recordOf(parseJson(bytes.toString("utf8"))));
+  return decodeDeploy(param(call, "name"), parseJson(bytes.toString("utf8")));
 }

@@ -1,5 +1,5 @@
 /** Refuses a file in which two services would run one database on the same files. */
-import { recordOf } from "../../../../base/data/decode.ts";
+
 import { declares } from "../../../../manager/orchestrator/placement/databases.ts";
 import { servicesOfStack } from "../../../../manager/releases/running-release.ts";
 import type { DeployRequest } from "../../../../manager/releases/stack-request.ts";
@@ -13,6 +13,7 @@ import {
   twinMountsOf,
   writtenMountsOf,
 } from "../../../../shared/cluster/volumes/twin-tasks.ts";
+import { decodeImage } from "../../../../shared/docker/engine-objects.ts";
 import { imageByName } from "../../../../shared/docker/id-prefixes.ts";
 import { jsonOf } from "../../engine/engine-proxy.ts";
 import type { ApiCall } from "../../request/call.ts";
@@ -75,6 +76,6 @@ async function imageDeclares(
   const path = `/images/${encodeURIComponent(imageByName(name))}/json`;
   const answer = await context.engine.askIfRunning("GET", path, signal);
   if (answer.status !== 200) return false;
-  const volumes = recordOf(recordOf(recordOf(jsonOf(answer))["Config"])["Volumes"]);
+  const volumes = decodeImage(jsonOf(answer)).Config.Volumes;
   return Object.keys(volumes).some((target) => targetOf({ ...mount, target }) === targetOf(mount));
 }

@@ -1,6 +1,5 @@
 /** `/weft/volumes/moves`: the managers' part of `weft volume move`. The command copies the data. */
 
-import * as v from "valibot";
 import { InvalidParameterError } from "../../../../base/errors.ts";
 import { newID } from "../../../../base/ids.ts";
 import { nodeName, slotName, someOf } from "../../../../manager/causes/words.ts";
@@ -18,31 +17,51 @@ import {
   findMove,
 } from "../../../../manager/volume-moves/move-writes.ts";
 import { bindAdvice, boundCopiesOn, planMove } from "../../../../manager/volume-moves/plan-move.ts";
-import { decodeValue } from "../../../../shared/cluster/objects/schema.ts";
+import {
+  checked,
+  decodeValue,
+  demanded,
+  optional,
+  structOf,
+  text,
+} from "../../../../shared/cluster/objects/schema.ts";
+import type { PinnedImage } from "../../../../shared/cluster/objects.ts";
 import { MOVE_PHASES } from "../../../../shared/cluster/objects.ts";
 import { isWritable } from "../../../../shared/cluster/tasks/failover.ts";
 import { isWanted } from "../../../../shared/cluster/tasks/task-lifecycle.ts";
 import { listedOn } from "../../../../shared/cluster/volumes/local-volumes.ts";
 import { setChange } from "../../changes/changed-object.ts";
 import { addNetwork } from "../../networks/networks.ts";
-import { type Answer, type ApiCall, bodyOf, param } from "../../request/call.ts";
+import { type Answer, type ApiCall, param, readRequest } from "../../request/call.ts";
 import { requireManager } from "../../request/manager.ts";
 import { imagePin } from "../../services/image-pins.ts";
 import type { MovableAnswer, MoveEndAnswer, VolumeMoveAnswer } from "./move-answer.ts";
 import { createParts } from "./move-parts.ts";
 
-/** A key and its certificate take about 700 characters. */
+/** The limit of an identity. A key and its certificate take about 700 characters. */
 const IDENTITY_LENGTH_MAX = 10_000;
 
-const moveRequest = v.object({
-  Volume: v.string(),
-  From: v.optional(v.string()),
-  To: v.optional(v.string()),
-  Image: v.pipe(v.string(), v.check(isImageReference)),
-  Identity: v.pipe(v.string(), v.nonEmpty(), v.maxLength(IDENTITY_LENGTH_MAX)),
-  Pin: v.optional(imagePin),
+const identityText = checked(
+  text,
+  ({ length }) => length > 0 && length <= IDENTITY_LENGTH_MAX,
+  "it is empty or too long",
+);
+const moveRequest = structOf<VolumeMoveRequest>("weft.MoveRequest", {
+  Volume: demanded("Volume", text),
+  From: optional("From", text),
+  To: optional("To", text),
+  Image: demanded("Image", checked(text, isImageReference, "it is no image's name")),
+  Identity: demanded("Identity", identityText),
+  Pin: optional("Pin", imagePin),
 });
-export type VolumeMoveRequest = v.InferOutput<typeof moveRequest>;
+export interface VolumeMoveRequest {
+  readonly Volume: string;
+  readonly From?: string | undefined;
+  readonly To?: string | undefined;
+  readonly Image: string;
+  readonly Identity: string;
+  readonly Pin?: PinnedImage | undefined;
+}
 
 export function listMovableVolumes({ context, query }: ApiCall): Answer {
   const snapshot = requireManager(context).store.view();
@@ -61,15 +80,8 @@ export function listMovableVolumes({ context, query }: ApiCall): Answer {
 
 export async function postVolumeMove(call: ApiCall): Promise<Answer> {
   const manager = requireManager(call.context);
-  const parsed = v.safeParse(
-    v.pipe(v.string(), v.parseJson(), moveRequest),
-    String(await bodyOf(call)),
-  );
-  if (!parsed.success)
-    throw new InvalidParameterError(
-      `the move has no valid ${v.getDotPath(parsed.issues[0]) ?? "JSON"}`,
-    );
-  const { Volume, From, To, Image: image, Pin: pin, Identity: identity } = parsed.output;
+  const request = await readRequest(call, moveRequest);
+  const { Volume, From, To, Image: image, Pin: pin, Identity: identity } = request;
   const id = newID();
   const name = `weft-move-${id.slice(0, 8)}`;
   const now = new Date(call.context.clock.now()).toISOString();
