@@ -54,7 +54,10 @@ const PASSWD = "root:x:0:0:root:/root:/bin/sh\nnginx:x:101:101:nginx:/nonexisten
 const GROUP = "root:x:0:\nnginx:x:101:\n";
 const PATH = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/** Answers with the task's name, and with the client's address as the task sees it. See `parseAnswer`. */
+/**
+ * The configuration of nginx. It answers with the task's name, and with the client's address as the task sees it. See
+ * `parseAnswer`.
+ */
 const NGINX_CONF = `user nginx;
 worker_processes 1;
 pid /run/nginx.pid;
@@ -76,7 +79,8 @@ http {
 `;
 
 /**
- * Answers names below fixed.test with 192.0.2.53, and TXT queries for task.test with the task's name. Logs each client.
+ * The start script of the DNS cache. It answers names below fixed.test with 192.0.2.53, and TXT queries for task.test with
+ * the task's name. Logs each client.
  */
 const DNS_START = `#!/bin/sh
 exec /usr/sbin/dnsmasq --keep-in-foreground --user=root --group=root --pid-file= --no-resolv --no-hosts \\
@@ -84,7 +88,7 @@ exec /usr/sbin/dnsmasq --keep-in-foreground --user=root --group=root --pid-file=
   --txt-record="task.test,$(hostname)"
 `;
 
-/** Debian has a directory for each major version. */
+/** The installed version of PostgreSQL. Debian has a directory for each major version. */
 export const POSTGRES_VERSION = existsSync("/usr/lib/postgresql")
   ? Math.max(...readdirSync("/usr/lib/postgresql").map(Number))
   : 0;
@@ -95,7 +99,10 @@ const POSTGRES_FILES = [
   "lib/plpgsql.so",
 ];
 
-/** Reads the variables and paths of the official image, because the manual's stack runs with this one. */
+/**
+ * The start script of PostgreSQL. It reads the variables and paths of the official image, because the manual's stack runs
+ * with this one.
+ */
 const POSTGRES_START = `#!/bin/sh -e
 chown postgres "$PGDATA" /var/run/postgresql
 chmod 700 "$PGDATA"

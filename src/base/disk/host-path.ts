@@ -2,8 +2,8 @@
 import { posix } from "node:path";
 
 /**
- * Docker cleans a mount's path without a look at the disk, and so does this function. `/var/run` is a link to `/run` on
- * every system with systemd.
+ * Cleans a mount's path as Docker does, without a look at the disk. `/var/run` is a link to `/run` on every system with
+ * systemd.
  */
 export function canonicalHostPath(path: string): string {
   return posix.resolve("/", path).replace(/^\/var\/run(?=\/|$)/, "/run");

@@ -1,13 +1,13 @@
 /** Starts a program whose input or output is a stream. It ends with this process. */
 import { type ChildProcess, spawn } from "node:child_process";
 
-/** Only the end of a longer error output is kept. */
+/** The length of the error output that is kept, from its end. */
 const STDERR_LENGTH_MAX = 8_192;
-/** A program that ignores its stop signal is killed after this time. */
+/** The time after which a program that ignores its stop signal is killed. */
 const STOP_MS_MAX = 5_000;
 
 export interface StreamingInit {
-  /** The program gets no other variables but PATH. */
+  /** The program's variables. It gets no others but PATH. */
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** An open file for the standard output. Without one, that is a pipe. */
   readonly outputFD?: number;
@@ -17,7 +17,7 @@ export interface StreamingInit {
 
 export interface StreamingProgram {
   readonly child: ChildProcess;
-  /** Never rejects. The status is 127 for a missing program, and -1 after a signal. */
+  /** Resolves at the program's end, and never rejects. The status is 127 for a missing program, and -1 after a signal. */
   readonly ended: Promise<{ readonly status: number; readonly stderr: string }>;
 }
 

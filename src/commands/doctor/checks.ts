@@ -54,7 +54,7 @@ export function findingsOf(facts: HostFacts): Finding[] {
 const KERNEL_CURE =
   "Weft needs Linux 5.10 and nftables 0.9.8 or newer, with the modules of nftables, VXLAN, veth and bridge. Install the distribution's full kernel. For a container, load the modules on its host";
 
-/** The first problem is enough. Further ones mostly have the same cause. */
+/** Reports the kernel's first problem. Further ones mostly have the same cause. */
 function kernel(
   release: string,
   { problems, minorEffects, offloadProblem }: KernelFacts,
@@ -138,18 +138,21 @@ function engine({ engine: found, socket: { path } }: HostFacts): Finding[] {
 const LEAVE_EMPTY_SWARM =
   "that swarm has no other node, and no service, secret or config. Run 'weft docker-socket engine' and 'docker swarm leave --force' to end it";
 
-/** 29.0.0 to 29.0.2, also with a suffix such as "+dfsg1" (moby/moby#51558). */
+/** The Engines that crash: 29.0.0 to 29.0.2, also with a suffix such as "+dfsg1" (moby/moby#51558). */
 const CRASHING_ENGINES = /^29\.0\.[0-2](?!\d)/;
 
 const ENGINE_MIN = [20, 10] as const;
 
-/** A version that is not a number, such as that of a development build, is accepted. */
+/** Whether the Engine's version is too old. A version that is not a number, such as that of a development build, is accepted. */
 function isTooOld(version: string): boolean {
   const [major = Number.NaN, minor = Number.NaN] = version.split(".").map(Number);
   return major < ENGINE_MIN[0] || (major === ENGINE_MIN[0] && minor < ENGINE_MIN[1]);
 }
 
-/** Either API may be intended. But `docker swarm init` prints the same for both, so users cannot tell them apart. */
+/**
+ * Reports which API answers at the Engine's usual socket. Either API may be intended. But `docker swarm init` prints the
+ * same for both, so users cannot tell them apart.
+ */
 function socket({ socket: { path, api } }: HostFacts): Finding {
   if (api === "cluster") return ok("socket", `Weft answers at ${path}`);
   return ok(
@@ -158,7 +161,10 @@ function socket({ socket: { path, api } }: HostFacts): Finding {
   );
 }
 
-/** Wrong clocks break certificates. For a member, its managers also report how far its clock is off. */
+/**
+ * Reports whether the clock is synchronized, because a wrong one breaks certificates. A member's managers also report how
+ * far it is off.
+ */
 function clock({ isClockKept }: HostFacts): Finding[] {
   if (isClockKept === undefined) return [];
   if (isClockKept) return [ok("clock", "synchronized")];
@@ -178,7 +184,10 @@ function connections({ connections: found }: HostFacts): Finding[] {
   return [problem ? findingOf(problem, "flows") : ok("flows", room)];
 }
 
-/** Wrong checksums have a finding of their own, and break TCP as a firewall does. */
+/**
+ * Reports the TCP connections to peers that fail. Wrong checksums break TCP as a firewall does, and have a finding of
+ * their own.
+ */
 function ways({ ways: found = [], mesh, gossip }: HostFacts): Finding[] {
   const hasWrongChecksums = gossip?.peerProblems.some(({ kind }) => kind === "checksum");
   return hasWrongChecksums ? [] : wayFindings(found, mesh?.peers ?? []);

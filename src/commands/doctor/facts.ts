@@ -33,14 +33,14 @@ export interface EngineFacts {
 }
 
 export interface MemberFacts {
-  /** As `docker info` has it: active, inactive, pending, error, locked. */
+  /** The node's state as `docker info` has it: active, inactive, pending, error, locked. */
   readonly state: string;
   readonly isManager: boolean;
   readonly error: string;
   readonly warnings?: readonly ManagerWarning[];
   /** The address at which other nodes reach this one. */
   readonly address?: string;
-  /** As "192.168.99.100:2377". */
+  /** The managers' addresses, as "192.168.99.100:2377". */
   readonly managers: readonly string[];
 }
 
@@ -90,7 +90,7 @@ export interface PeerFacts {
 /** The results of TCP connections to a peer. */
 export interface WayFacts {
   readonly underlay: string;
-  /** `host`: the probes get an answer, and the question does not reach the keeper. */
+  /** How far the connections get. `host`: the probes get an answer, and the question does not reach the keeper. */
   readonly reached: "nothing" | "host" | "keeper";
   /** The ports at which this host's proxy accepts connections, and the other's does not. */
   readonly closedPorts: readonly number[];
@@ -98,7 +98,7 @@ export interface WayFacts {
 
 /** The mesh in the kernel of this host. */
 export interface MeshFacts {
-  /** One for each address family. The kernel has them only on hosts with tasks. */
+  /** The subnets, one for each address family. The kernel has them only on hosts with tasks. */
   readonly subnets: readonly string[];
   /** The source address of the tunnel's packets. */
   readonly local: string;
@@ -120,12 +120,12 @@ export interface MeshFacts {
   readonly peers: readonly PeerFacts[];
 }
 
-/** The encrypted tunnels of this node, as its daemon reports them. */
+/** The state of `weft snapshot`, as a manager reports it. */
 export interface SnapshotFacts {
   readonly isEnabled: boolean;
   /** The number of volumes that a snapshot would take. */
   readonly volumes: number;
-  /** Undefined before the first snapshot. */
+  /** The result of the last snapshot. Undefined before the first snapshot. */
   readonly last: { readonly problems: readonly string[] } | undefined;
   readonly hasRestic: boolean;
 }
@@ -142,7 +142,7 @@ export interface EncryptionFacts {
 export interface HostFacts {
   readonly isRoot: boolean;
   readonly release: string;
-  /** Undefined without root. */
+  /** The result of the kernel's test. Undefined without root. */
   readonly kernel: KernelFacts | undefined;
   /** The Engine's usual socket, and the API that answers there. */
   readonly socket: { readonly path: string; readonly api: "cluster" | "engine" };
@@ -161,13 +161,13 @@ export interface HostFacts {
   readonly hostRoutes: readonly string[];
   /** The host's addresses, without loopback and Weft's own. */
   readonly hostAddresses: readonly string[];
-  /** A worker knows only the networks of its own containers. */
+  /** The subnets of the overlay networks. A worker knows only the networks of its own containers. */
   readonly overlaySubnets?: readonly OverlaySubnet[];
   /** Weft's own ports that a process uses, as "2377/tcp". */
   readonly takenPorts: readonly string[];
-  /** Undefined when the Engine does not answer. */
+  /** The facts about the Docker Engine. Undefined when the Engine does not answer. */
   readonly engine: EngineFacts | undefined;
-  /** Undefined when no daemon answers. */
+  /** The facts about this node. Undefined when no daemon answers. */
   readonly member: MemberFacts | undefined;
   /** The published ports that the keeper could not reserve; undefined when no keeper answers. */
   readonly conflictingPorts: readonly PortFacts[] | undefined;
@@ -184,14 +184,14 @@ export interface HostFacts {
   readonly nodes: readonly NodeFacts[];
   /** On a manager: the networks that are unencrypted between public addresses, and the steps that encrypt them. */
   readonly exposure?: { readonly problem: string; readonly fix: string } | undefined;
-  /** On a manager. */
+  /** The state of the snapshots, on a manager. */
   readonly snapshots?: SnapshotFacts | undefined;
   readonly mesh: MeshFacts | undefined;
-  /** One for each of the mesh's peers. */
+  /** The results of TCP connections to each of the mesh's peers. */
   readonly ways?: readonly WayFacts[];
-  /** Undefined on a host that is in no cluster. */
+  /** The state of the gossip. Undefined on a host that is in no cluster. */
   readonly gossip: GossipFacts | undefined;
-  /** Undefined without encrypted networks. */
+  /** The state of the encrypted tunnels. Undefined without encrypted networks. */
   readonly encryption: EncryptionFacts | undefined;
   readonly proxy: ProxyFacts;
   /** Rules of Weft that are missing in firewalls, in plain words. */

@@ -54,7 +54,7 @@ export async function readMember(ask: AskDaemon): Promise<MemberFacts | undefine
   };
 }
 
-/** Without the ingress network. Unlike the other calls, this one needs the Engine. */
+/** Reads the subnets of the overlay networks, without the ingress network. Unlike the other calls, this one needs the Engine. */
 export async function readOverlaySubnets(ask: AskDaemon): Promise<readonly OverlaySubnet[]> {
   return decodeNetworks(await answerOf(ask, "/networks"))
     .filter(({ Driver, Ingress }) => Driver === "overlay" && !Ingress)
@@ -63,7 +63,7 @@ export async function readOverlaySubnets(ask: AskDaemon): Promise<readonly Overl
     );
 }
 
-/** Undefined when the node has just left its cluster, or its daemon has no such call. */
+/** Reads the state of the gossip. Undefined when the node has just left its cluster, or its daemon has no such call. */
 export async function readGossip(ask: AskDaemon): Promise<GossipFacts | undefined> {
   const answer = await answerOf(ask, "/weft/gossip");
   if (answer === undefined) return undefined;
@@ -81,7 +81,7 @@ export async function readGossip(ask: AskDaemon): Promise<GossipFacts | undefine
   };
 }
 
-/** Empty when this node is not a manager. */
+/** Reads the cluster's nodes. Empty when this node is not a manager. */
 export async function readNodes(ask: AskDaemon): Promise<readonly NodeFacts[]> {
   return decodeNodes(await answerOf(ask, "/nodes")).map(({ Description, Status, Spec }) => ({
     hostname: Description.Hostname,
@@ -99,7 +99,7 @@ const decodeSnapshots = decoder(
   }),
 );
 
-/** Undefined if the daemon does not answer. */
+/** Reads the state of the snapshots. Undefined if the daemon does not answer. */
 export async function readSnapshots(
   ask: AskDaemon,
   hasRestic: boolean,
@@ -111,7 +111,7 @@ export async function readSnapshots(
   return { isEnabled: Repository !== undefined, volumes: Volumes, last, hasRestic };
 }
 
-/** Undefined when the daemon does not answer, or has no such call. */
+/** The daemon's answer. Undefined when the daemon does not answer, or has no such call. */
 export async function answerOf(ask: AskDaemon, path: string): Promise<unknown> {
   return await ask(path).catch(() => undefined);
 }

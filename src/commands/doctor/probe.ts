@@ -59,7 +59,7 @@ export interface ProbeInit {
   readonly etcd?: string | undefined;
 }
 
-/** A later answer is ignored. */
+/** The time for an answer. A later one is ignored. */
 const ANSWER_MS = 5_000;
 export const REQUIRED_TOOLS = ["nft", "ip", "iptables-nft", "nsenter", "setpriv"];
 
@@ -215,7 +215,7 @@ async function isSwarmEmpty(socketPath: string, { Swarm }: EngineInfo): Promise<
   return lists.every((list) => Array.isArray(list) && list.length === 0);
 }
 
-/** Undefined without an answer in time. */
+/** The JSON answer at a socket. Undefined without an answer in time. */
 async function answerOf(socketPath: string, path: string): Promise<unknown> {
   try {
     return await new EngineClient({ socketPath }).call("GET", path, { timeoutMs: ANSWER_MS });
@@ -224,7 +224,7 @@ async function answerOf(socketPath: string, path: string): Promise<unknown> {
   }
 }
 
-/** Undefined without a keeper. */
+/** Reads the keeper's status. Undefined without a keeper. */
 async function readKeeper(): Promise<KeeperStatus | undefined> {
   try {
     return await new HTTPKeeperClient({ socketPath: KEEPER_SOCKET }).status();
@@ -269,7 +269,7 @@ async function readTakenPorts(): Promise<readonly string[]> {
   return taken;
 }
 
-/** Asks systemd; undefined without it. */
+/** Asks systemd whether the clock is synchronized. Undefined without systemd. */
 async function isClockKept(): Promise<boolean | undefined> {
   if (!isOnPath("timedatectl")) return undefined;
   const args = ["show", "--property=NTPSynchronized", "--value"];

@@ -34,8 +34,8 @@ export interface CopyRow {
   readonly kind: CopyKind;
   readonly name: string;
   /**
-   * `keep`: Weft already has an object with this name. `refuse`: Weft does not accept the object, and the notes say
-   * why.
+   * What the copy does with the object. `keep`: Weft already has an object with this name. `refuse`: Weft does not accept
+   * the object, and the notes say why.
    */
   readonly action: "make" | "keep" | "refuse";
   readonly notes: readonly string[];
@@ -79,7 +79,10 @@ export function copyPlan(
   ];
 }
 
-/** In Docker Swarm such tasks come from docker_gwbridge, whose range many hosts admit to their own servers. */
+/**
+ * The notes on tasks that connect to their host. In Docker Swarm they come from docker_gwbridge, whose range many hosts
+ * admit to their own servers.
+ */
 export function hostAccessNotes({ services }: SwarmSnapshot): readonly string[] {
   const names = services.flatMap(({ Spec }) =>
     Spec.EndpointSpec.Ports.length > 0 ? Spec.Name : [],
@@ -129,7 +132,10 @@ function networkRow(network: DockerNetwork, swarm: SwarmSnapshot, existing: Exis
 const OLD_NETWORK =
   "this host's Engine still has the old Swarm's network. Restart Docker, and repeat the copy";
 
-/** Weft also lists the networks of its host's Engine. A copy has a new ID, so a network with an old ID is no copy. */
+/**
+ * Whether a network in Weft's list is one of the old Swarm's. Weft also lists the networks of its host's Engine. A copy
+ * has a new ID, so a network with an old ID is no copy.
+ */
 export function isOldNetwork(here: DockerNetwork, { networks }: SwarmSnapshot): boolean {
   return networks.some(({ Id }) => Id === here.Id);
 }
@@ -229,7 +235,7 @@ export interface HostStep {
   readonly isManager: boolean;
 }
 
-/** Workers first, hosts with volumes after the others, managers last. */
+/** The order in which the hosts move: workers first, hosts with volumes after the others, managers last. */
 export function hostOrder(swarm: SwarmSnapshot): readonly HostStep[] {
   const volumesOf = (hostname: string) =>
     swarm.services

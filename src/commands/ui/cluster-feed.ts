@@ -26,7 +26,7 @@ import {
 
 const OVERVIEW_PERIOD_MS = 1_000;
 const USAGE_PERIOD_MS = 5_000;
-/** After a longer time between two answers, the traffic in between counts as unknown. */
+/** The longest time between two answers for which the traffic in between counts as known. */
 const READING_GAP_MS_MAX = 8_000;
 
 type Listener = (message: FeedMessage) => void;
@@ -35,7 +35,7 @@ type Counters = OverviewAnswer["Traffic"];
 export interface ClusterFeedComponents {
   readonly clock: Clock;
   readonly ask: (path: string) => Promise<unknown>;
-  /** False with `--no-logs`. */
+  /** Whether the page may show logs. False with `--no-logs`. */
   readonly showsLogs: boolean;
 }
 

@@ -22,7 +22,7 @@ export interface TrafficStep {
   readonly at: number;
   /** The part of its time in which the traffic was counted. */
   readonly countedMs: number;
-  /** By port, as "tcp/8080". */
+  /** The traffic by port, as "tcp/8080". */
   readonly ports: ByID<Carried>;
 }
 
@@ -40,7 +40,7 @@ export type ServiceSetup = Readonly<
 export interface Upkeep {
   /** The names of the stacks in maintenance. */
   readonly maintenance: readonly string[];
-  /** Absent while snapshots are disabled. */
+  /** The state of the snapshots. Absent while snapshots are disabled. */
   readonly snapshots?: OverviewSnapshots;
 }
 
@@ -51,7 +51,7 @@ export interface UIState {
   readonly nodes: ByID<OverviewNode>;
   readonly services: ByID<UIService>;
   readonly tasks: ByID<OverviewTask>;
-  /** By the stack's name. */
+  /** The newest release of each stack, by the stack's name. */
   readonly releases: ByID<OverviewRelease>;
   readonly upkeep: Upkeep;
   readonly marks: readonly OverviewMark[];
@@ -61,7 +61,7 @@ export interface UIState {
   readonly steps: readonly TrafficStep[];
   /** The traffic per second, by port. Null while the traffic is unknown. */
   readonly rates: ByID<Carried> | null;
-  /** False with `--no-logs`. */
+  /** Whether the page may show logs. False with `--no-logs`. */
   readonly showsLogs: boolean;
 }
 
@@ -97,12 +97,12 @@ export interface ClusterUsage {
 export const NO_USAGE: ClusterUsage = { nodes: {}, services: {}, tasks: {} };
 
 export interface LogLine {
-  /** `system` is an error of the daemon that reads the log. */
+  /** The line's source. `system` is an error of the daemon that reads the log. */
   readonly stream: "stdout" | "stderr" | "system";
-  /** As RFC 3339. Empty for `system`. */
+  /** The line's time, as RFC 3339. Empty for `system`. */
   readonly time: string;
   readonly text: string;
-  /** Only in a service's log. */
+  /** The task that has printed the line. Only a service's log has it. */
   readonly taskID?: string;
 }
 

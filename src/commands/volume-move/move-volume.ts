@@ -6,7 +6,7 @@ import type { VolumeMoveRequest } from "../../daemon/api/weft/volumes/volume-mov
 import { removalCommandOf } from "../../shared/cluster/volumes/local-volumes.ts";
 import { type LeaseInit, MOVES_PATH, MoveLease } from "./move-lease.ts";
 
-/** Each copy resolves when its data is on the target's disk, and nothing writes there any more. */
+/** Copies the volumes of a move. Each copy resolves when its data is on the target's disk, and nothing writes there any more. */
 export interface Copier {
   /** Refuses volumes that cannot move. Resolves with their size in bytes. */
   check(): Promise<number>;
@@ -19,7 +19,7 @@ export interface MoveInit extends LeaseInit {
   readonly print: (line: string) => void;
 }
 
-/** After a failure, the error says which node has the data. */
+/** Moves the volumes, and prints each step. After a failure, the error says which node has the data. */
 export async function moveVolume(body: VolumeMoveRequest, init: MoveInit): Promise<void> {
   const { client, print } = init;
   const move = (await client.call("POST", MOVES_PATH, { body })) as VolumeMoveAnswer;

@@ -52,8 +52,8 @@ import { certificateFamilies } from "../certificate-metrics.ts";
 import { rememberedManagers } from "./saved-state.ts";
 
 /**
- * The nodes connect to a returned manager, or to the next leader, within this time, multiplied by the number of members.
- * Each handshake takes some milliseconds.
+ * The time for each member over which the nodes spread their connections to a returned manager or the next leader. Each
+ * handshake takes some milliseconds.
  */
 const RETURN_MS = 2;
 
@@ -67,9 +67,9 @@ export interface MemberComponents {
   readonly probes: AgentComponents["probes"];
   readonly openProxy: () => HttpProxy;
   readonly openFlows: (peers: FlowPeers) => FlowHandover;
-  /** The real host's when absent. */
+  /** The LAN of floating addresses. The real host's when absent. */
   readonly lan?: LAN;
-  /** The real host's when absent. */
+  /** The probe of the tunnels. The real host's when absent. */
   readonly tunnelProbe?: TunnelProbe;
   /** Assigns a floating address to this host in a cloud. */
   readonly floatingProgram?: FloatingProgram | undefined;
@@ -84,7 +84,7 @@ export interface MemberComponents {
 export interface MemberInit {
   readonly dataDir: string;
   readonly certificates: NodeCertificates;
-  /** `address:port`, at least one. */
+  /** The managers as `address:port`, at least one. */
   readonly managers: readonly string[];
   /** The address at which other nodes reach this one, without port. Empty for the address that its manager sees. */
   readonly advertiseAddr: () => string;
@@ -92,7 +92,7 @@ export interface MemberInit {
   readonly addressProblem: () => string;
   /** The address of this node's tunnels. Absent if they end where the node is reached. */
   readonly dataPathAddr?: string | undefined;
-  /** Absent if a link of this host has had the tunnels' address. */
+  /** The node's addresses behind NAT. Absent if a link of this host has had the tunnels' address. */
   readonly nat?: NodeNAT | undefined;
   /** The host's address to which a router translates the advertised one, if the user has named it. */
   readonly listenHost?: string | undefined;
@@ -101,7 +101,7 @@ export interface MemberInit {
   readonly zone?: ZoneInit | undefined;
   /** Networks and interfaces of this host at which ports are answered, for services that name none themselves. */
   readonly publishDefault: readonly string[];
-  /** The cluster no longer knows this node. */
+  /** Called when the cluster does not know this node any more. */
   readonly onRemoved: (reason: string) => void;
   /** The role that the managers give this node: with each session, and when it changes. */
   readonly onRole: (role: NodeRole) => void;
@@ -218,7 +218,7 @@ export class MemberRole implements Startable {
     });
   }
 
-  /** Resolves when the agent works. The session begins when the Engine has described this host. */
+  /** Starts the agent. Resolves when the agent works. The session begins when the Engine has described this host. */
   async start(): Promise<void> {
     await this.#flows.start();
     await this.floating.start();
@@ -299,8 +299,8 @@ export class MemberRole implements Startable {
   }
 
   /**
-   * The gossip may have noticed that a manager moved before this session existed, because the Engine can take long to
-   * answer.
+   * The managers' present addresses. The gossip may have noticed that a manager moved before this session existed, because
+   * the Engine can take long to answer.
    */
   #managersNow(): readonly string[] {
     const now = this.#managers.map((addr) =>
@@ -309,7 +309,7 @@ export class MemberRole implements Startable {
     return [...new Set([...this.#managers, ...now])];
   }
 
-  /** A manager answers at this `address:port`. A node without a session connects to it at once. */
+  /** Reports that a manager answers at this `address:port`. A node without a session connects to it at once. */
   tryManager(addr: string): void {
     this.#managers = rememberedManagers([addr], this.#managers);
     this.#session?.tryManager(addr);
@@ -353,7 +353,7 @@ export class MemberRole implements Startable {
     ]);
   }
 
-  /** The host shuts down: its addresses move and its tasks end while this node can still report it. */
+  /** Moves the node's addresses and ends its tasks at the host's shutdown, while the node can still report that. */
   async endTasks(): Promise<void> {
     await this.floating.passOn();
     await this.agent.departure.endTasks();

@@ -74,17 +74,20 @@ export interface RunningNodeInit extends NodeInit {
   readonly events: NodeEvents;
   readonly state: SavedState;
   readonly certificates: NodeCertificates;
-  /** Absent on a worker, and on a manager that waits for the unlock key. */
+  /** The store for the manager's start. Absent on a worker, and on a manager that waits for the unlock key. */
   readonly beginning?: ManagerBeginning | undefined;
 }
 
 export class RunningNode {
-  /** Changes when a worker receives other managers' addresses, and when the host's addresses change. */
+  /**
+   * The node's saved state. It changes when a worker receives other managers' addresses, and when the host's addresses
+   * change.
+   */
   state: SavedState;
-  /** As the managers sent them last. */
+  /** The managers, as they have listed themselves last. */
   remoteManagers: readonly KnownManager[];
   readonly certificates: NodeCertificates;
-  /** Absent on a worker. */
+  /** The manager's part. Absent on a worker. */
   readonly manager: ManagerRole | undefined;
   readonly member: MemberRole;
   /** A manager that waits for the unlock key. It has no connection, and its tasks and ports continue. */
@@ -129,7 +132,7 @@ export class RunningNode {
     });
   }
 
-  /** Resolves when the manager's part runs. The caller starts `member`. */
+  /** Creates the components. Resolves when the manager's part runs. The caller starts `member`. */
   static async create(
     components: MemberComponents & Omit<ManagerComponents, "imageSource">,
     init: RunningNodeInit,

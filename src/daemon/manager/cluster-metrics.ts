@@ -16,7 +16,7 @@ import { volumeFamilies } from "./volume-metrics.ts";
 
 const DOCKER_STATES: readonly DockerNodeState[] = ["ready", "unknown", "disconnected", "down"];
 
-/** The leader does other work after this many tasks and services, which take about 10 ms. */
+/** The number of tasks and services after which the leader does other work. They take about 10 ms. */
 const OBJECTS_PER_TURN = 1_000;
 
 type ServiceState = Diagnosis & ReturnType<typeof statusOfService> & { readonly service: string };
@@ -66,7 +66,7 @@ function serviceFamilies(services: readonly ServiceState[]): readonly MetricFami
   ];
 }
 
-/** Causes of one kind and severity share a series. */
+/** The samples of a service's problems. Causes of one kind and severity share a series. */
 function problemSamples(service: string, causes: readonly Cause[]): readonly MetricSample[] {
   const samples = new Map<string, MetricSample>();
   for (const { kind, severity } of causes) {

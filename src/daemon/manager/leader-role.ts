@@ -67,7 +67,7 @@ export interface LeaderComponents {
   readonly ownStatus: () => Omit<OwnStatus, "nodeID">;
 }
 
-/** A new one is created each time this manager becomes the leader. */
+/** The leader's components. A new set is created each time this manager becomes the leader. */
 export class LeaderRole implements Startable {
   readonly dispatcher: Dispatcher;
   readonly gossipKeys: GossipKeys;
@@ -86,7 +86,7 @@ export class LeaderRole implements Startable {
   readonly #orders: CertificateOrders;
   readonly #ended = new AbortController();
   #loops: Startable | undefined;
-  /** Present while the store is in etcd. */
+  /** Keeps etcd's members in line with the nodes' roles. Present while the store is in etcd. */
   #members: ManagerMembers | undefined;
 
   constructor(components: LeaderComponents) {

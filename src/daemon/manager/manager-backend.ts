@@ -14,7 +14,7 @@ export interface ManagerBackendInit {
   readonly store: Store;
   readonly keys: StoreKeys;
   readonly mayWrite: () => boolean;
-  /** Undefined while this manager does not lead. */
+  /** The leader's components. Undefined while this manager does not lead. */
   readonly leader: () => LeaderRole | undefined;
   /** Docker's plugins of this host. */
   readonly plugins: Plugins;

@@ -56,7 +56,7 @@ const OPEN_MS_MAX = 5_000;
 /** The time that a joining node waits for the move to etcd. It gets its answer in time, and asks again. */
 const GROW_MS_MAX = JOIN_CALL_MS_MAX - 1_000;
 const COUNTED_POLL_MS = 50;
-/** A session with a lost leader has ended after this time. An open session then shows that the others have a leader. */
+/** The time after which a session with a lost leader has ended. An open session then shows that the others have a leader. */
 const SESSION_LOST_MS = 5_000;
 const LEFT_OUT = `the other managers have a leader, but this one does not follow it. Check the managers' load and disks, and that all reach each other at 2377/tcp. If that shows nothing and this lasts, ${REPAIR_FIX}`;
 
@@ -71,7 +71,7 @@ export interface ManagerComponents {
 }
 
 export interface ManagerInit extends ManagerStoreInit {
-  /** As "0.0.0.0:2377". */
+  /** The address to listen on, as "0.0.0.0:2377". */
   readonly listenAddr: string;
   /** Called with a connection on which another node forwards its clients' requests. */
   readonly onApiConnection: (connection: TLSSocket, from: "manager" | "member") => void;
@@ -109,7 +109,10 @@ export class ManagerRole implements Startable {
   /** Resolved and replaced each time this manager begins to lead. */
   #whenLeading = Promise.withResolvers<void>();
   #phase: ManagerPhase<Opened, LeaderRole> = { kind: "opening" };
-  /** Set from `--force-new-cluster` until this manager leads. Its store may lack the others' last changes. */
+  /**
+   * Whether the cluster is forced: from `--force-new-cluster` until this manager leads. Its store may lack the others'
+   * last changes.
+   */
   #isForced: boolean;
   #expectedOpenAt: number | undefined;
   #unsubscribe = () => {};
@@ -218,7 +221,7 @@ export class ManagerRole implements Startable {
     return this.#phase.opened !== undefined;
   }
 
-  /** Present on one of several managers. */
+  /** The store in etcd, on one of several managers. */
   get replicated(): ReplicatedStore | undefined {
     return this.#store.replicated;
   }
@@ -236,7 +239,7 @@ export class ManagerRole implements Startable {
     return warning === undefined ? this.#succession.problem : warningText(warning);
   }
 
-  /** Undefined until the store can be read. */
+  /** The manager's part of the API. Undefined until the store can be read. */
   get backend(): ManagerBackend | undefined {
     return this.#phase.opened?.backend;
   }
@@ -285,13 +288,13 @@ export class ManagerRole implements Startable {
     return !this.isOpen || replicated.leaderlessMs > SESSION_LOST_MS ? LEFT_OUT : "";
   }
 
-  /** Undefined if this manager's answers are current. */
+  /** The reason why this manager's store may lack changes. Undefined if this manager's answers are current. */
   get outdated(): Outdated | undefined {
     const { warning } = this.#past;
     return warning ? { warning, withoutLeader: { reachable: [] } } : this.#contact.outdated;
   }
 
-  /** Empty while the store's disk has enough space. */
+  /** The warning about a nearly full disk. Empty while the store's disk has enough space. */
   get diskProblem(): string {
     return (
       this.#store.replicated?.diskProblem ?? sqliteDiskProblem(storeDirectory(this.#init.dataDir))
@@ -474,7 +477,7 @@ export class ManagerRole implements Startable {
     await (needs === "leader" ? this.#contact.refreshAfterElection() : this.#contact.refresh());
   }
 
-  /** That manager has answered at this `address:port`. */
+  /** Records that another manager has answered at this `address:port`. */
   noteManager({ nodeID, addr }: { readonly nodeID: string; readonly addr: string }): void {
     if (this.#others.lost.includes(nodeID)) this.#store.replicated?.moved.noteFound(nodeID, addr);
   }

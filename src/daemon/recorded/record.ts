@@ -19,7 +19,7 @@ const STATE = ["store", "certificates", "node.json", "agent", "keeper"];
 const RUNNING = ["/run/weft/gossip-keys.json", "/run/weft/datapath.json"];
 const BACKUP = "/run/cluster.backup";
 const BOUND = "/var/lib/files";
-/** Has a build and a pack. The image has no program, so a task of it fails. */
+/** The project to record. It has a build and a pack. The image has no program, so a task of it fails. */
 const PROJECT = `
 name: notes
 services:
@@ -29,7 +29,7 @@ services:
     volumes: ["./pages:/pages:ro"]
     deploy: { replicas: $REPLICAS, restart_policy: { delay: 1s } }
 `;
-/** Makes two good releases, and a failed one. */
+/** The script that makes two good releases, and a failed one. */
 const DEPLOYS = `
 mkdir -p /opt/notes/pages; cd /opt/notes; cat >compose.yaml
 printf 'FROM scratch\\nCOPY note /\\n' >Dockerfile
@@ -77,7 +77,7 @@ await rm(join(target, "keeper/keeper.log"));
 // The other archives are too large for the repository.
 await new ImageArchives(join(target, "agent/images")).retain((id) => builds.includes(id));
 
-/** Resolves with the IDs of its builds, once the manager has their archives. */
+/** Deploys the project. Resolves with the IDs of its builds, once the manager has their archives. */
 async function deployProject(): Promise<readonly string[]> {
   const programs = [version.program, NEWEST_CLI, COMPOSE].map(dirname).join(":");
   // Compose needs a newer buildx than Debian has.

@@ -27,13 +27,13 @@ import { refuseOldHost } from "../../shared/protocol/old-releases.ts";
 import { DockerSocket } from "../host/docker-socket.ts";
 import { REPLACED_STORE } from "./repair-replica.ts";
 
-/** Without this step, the next `docker swarm join` would reach the Engine. */
+/** The line for the release of Docker's socket. Without this step, the next `docker swarm join` would reach the Engine. */
 const SOCKET_RELEASED =
   "'docker' talks to the Engine again. To use Weft once more, start it and run 'weft docker-socket cluster'";
 
 export interface ResetOptions {
   readonly dataDir: string;
-  /** Keeps the node's state, so that a daemon that starts later is back in its cluster. */
+  /** Whether the reset keeps the node's state, so that a daemon that starts later is back in its cluster. */
   readonly keepsData: boolean;
   /** Path of the Engine's unix socket. */
   readonly engineSocket: string;
@@ -45,7 +45,7 @@ export interface ResetOptions {
   readonly say: (text: string) => void;
 }
 
-/** Resolves with what could not be removed, in plain words; empty when nothing of Weft is left. */
+/** Resets the host. Resolves with what could not be removed, in plain words; empty when nothing of Weft is left. */
 export async function resetHost(options: ResetOptions): Promise<readonly string[]> {
   const { log, say } = options;
   // This version would not find all that an old release has left. A keeper that hangs does not prevent the reset.
@@ -94,7 +94,10 @@ export async function resetHost(options: ResetOptions): Promise<readonly string[
   return failures;
 }
 
-/** Leaves the sockets at which systemd listens. It would not create them again for the next daemon. */
+/**
+ * Removes Weft's files in /run, except the sockets at which systemd listens. It would not create them again for the next
+ * daemon.
+ */
 async function removeRunFiles(apiSockets: readonly string[]): Promise<void> {
   const paths = (await answers(DISCOVERY_SOCKET)) ? globSync("/run/weft/*") : ["/run/weft"];
   for (const path of [...paths, ...apiSockets]) {
@@ -108,7 +111,10 @@ const STATE = [
   ...["daemon.lock", "daemon.lock-journal", RESTIC_CACHE],
 ];
 
-/** With the keeper up, as each removal asks its plugin, and without an answer the Engine waits for long. */
+/**
+ * Removes Weft's objects from the Engine. The keeper runs meanwhile, because the Engine asks its plugin at each removal
+ * and waits long without an answer.
+ */
 async function removeFromEngine(options: ResetOptions): Promise<void> {
   const { engineSocket, dataDir, executable, log } = options;
   // The file outlives an Engine that was killed.

@@ -9,9 +9,9 @@ import type {
 import { alertMessage } from "./alert-text.ts";
 
 const MINUTE_MS = 60_000;
-/** A problem is posted when it has lasted this long. */
+/** The time that a problem must last before it is posted. */
 export const LASTING_MS = 2 * MINUTE_MS;
-/** A problem has ended when it was absent for this long. A shorter absence does not interrupt it. */
+/** The time that a problem must be absent before it has ended. A shorter absence does not interrupt it. */
 export const QUIET_MS = MINUTE_MS;
 /** Each return of a problem multiplies that time by this. */
 const QUIET_FACTOR = 5;
@@ -19,15 +19,15 @@ const QUIET_FACTOR = 5;
 const QUIET_MS_MAX = 60 * MINUTE_MS;
 /** The pause between two messages about problems. */
 const PAUSE_MS = MINUTE_MS;
-/** Further problems are followed only when others have ended, because the state is one object of the store. */
+/** The number of problems that are followed at once, because the state is one object of the store. Further ones wait. */
 const EPISODES_MAX = 1_000;
-/** Beyond this number, the oldest waiting message is dropped. */
+/** The number of waiting messages. Beyond it, the oldest one is dropped. */
 export const OUTBOX_MAX = 20;
 
 /** The cluster at one moment. */
 export interface Sighting {
   readonly cluster: string;
-  /** The worst of each subject comes first. */
+  /** The present problems. The worst of each subject comes first. */
   readonly problems: readonly Problem[];
   /** The kept releases that have failed since the receiver was set, by a key that no later release has. */
   readonly releases: ReadonlyMap<string, FailedRelease>;
@@ -63,12 +63,12 @@ export function alertStep(state: AlertState, sighting: Sighting, nowMs: number):
   };
 }
 
-/** A text can change while its problem lasts, as with a count of failures. */
+/** Identifies a problem without its text, which can change while it lasts, as with a count of failures. */
 function keyOf({ about, name, kind }: Problem): string {
   return `${about} ${kind} ${name}`;
 }
 
-/** An episode changes only when its problem comes or goes, so a steady cluster causes no write. */
+/** The episodes after a sighting. An episode changes only when its problem comes or goes, so a steady cluster causes no write. */
 function follow(
   episodes: readonly Episode[],
   problems: readonly Problem[],

@@ -3,10 +3,10 @@ import { plainLine } from "../../base/text/plain-text.ts";
 import { command } from "../../base/text/shell-command.ts";
 import type { AlertEvent, Message } from "../store/records/alert-records.ts";
 
-/** The events' lines end at this length, and the others are counted. Discord refuses a text above 2,000 characters. */
+/** The length of a message's lines. Further events are counted. Discord refuses a text above 2,000 characters. */
 const LINES_LENGTH_MAX = 1_600;
 const LINE_LENGTH_MAX = 300;
-/** Further events are left out. ntfy's templates read a body of limited size. */
+/** The number of events in a body. Further ones are left out, because ntfy's templates read a body of limited size. */
 const EVENTS_MAX = 40;
 
 export function alertMessage(

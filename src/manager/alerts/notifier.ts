@@ -22,7 +22,7 @@ export interface NotifierComponents {
   readonly store: Store;
   readonly clock: Clock;
   readonly log: Logger;
-  /** Releases count from `sinceMs` on. */
+  /** Finds the problems, and the releases that have failed since `sinceMs`. */
   readonly look: (snapshot: Snapshot, sinceMs: number) => Sighting;
   readonly call: (url: string, message: Message | undefined, signal: AbortSignal) => Promise<void>;
 }
@@ -33,7 +33,7 @@ export class Notifier implements Startable {
   readonly #ended = new AbortController();
   /** By URL, the reason why its last request has failed. */
   readonly #failures = new Map<string, string>();
-  /** The store has a copy for the next leader. A full disk must not silence the message about it. */
+  /** The state of the alerts. The store has a copy for the next leader, but a full disk must not silence the message about it. */
   #state: AlertState | undefined;
   #loops: Promise<unknown> | undefined;
 
@@ -55,12 +55,12 @@ export class Notifier implements Startable {
     await this.#loops;
   }
 
-  /** Undefined unless this leader's last request to the URL has failed. */
+  /** The error of this leader's last request to the URL. Undefined unless that has failed. */
   failureOf(url: string): string | undefined {
     return this.#failures.get(url);
   }
 
-  /** The first pass waits too, because the nodes have yet to find a new leader. */
+  /** Runs the pass in each period. The first pass waits too, because the nodes have yet to find a new leader. */
   async #repeat(name: string, periodMs: number, pass: () => Promise<void>): Promise<void> {
     const { signal } = this.#ended;
     for (let pauseMs = LOOK_MS; !signal.aborted; pauseMs = periodMs) {
@@ -105,7 +105,7 @@ export class Notifier implements Startable {
     }
   }
 
-  /** Whether the receiver has accepted the request. */
+  /** Sends one request, and resolves with whether the receiver has accepted it. */
   async #call(url: string, message: Message | undefined): Promise<boolean> {
     const { signal } = this.#ended;
     try {

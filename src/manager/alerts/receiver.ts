@@ -7,7 +7,7 @@ import { request as plainRequest } from "../../base/net/node-http.ts";
 import { VERSION } from "../../base/version.ts";
 import type { Message } from "../store/records/alert-records.ts";
 
-/** A slower answer counts as none. */
+/** The time for a receiver's answer. A slower one counts as none. */
 const REQUEST_MS_MAX = 10_000;
 
 /** Posts the message, or without one fetches the URL. Rejects unless the status is 2xx, so it follows no redirect. */

@@ -2,10 +2,13 @@
 import type { Task } from "../../shared/cluster/objects.ts";
 import type { Cause, CauseKind } from "../causes/cause.ts";
 
-/** The cause's own text has only Weft's words, names, addresses and numbers. */
+/** Stands for the cause's own text, which has only Weft's words, names, addresses and numbers. */
 const OWN = undefined;
 
-/** Any other text can quote a log, a command, a mount's options or an outside program's error, and so a password. */
+/**
+ * The text for each kind. A fixed one replaces a text that can quote a log, a command, a mount's options or an outside
+ * program's error, and so a password.
+ */
 const TEXTS: Readonly<Record<CauseKind, string | typeof OWN>> = {
   unplannable: "the managers cannot plan its tasks",
   "no-suitable-node": "no node can take a task",
@@ -54,7 +57,7 @@ const TEXTS: Readonly<Record<CauseKind, string | typeof OWN>> = {
   "rolled-back": "its last update was rolled back",
 };
 
-/** `tasks` are those that the cause concerns. */
+/** The cause's text for an alert. `tasks` are those that the cause concerns. */
 export function safeTextOf(
   { kind, problem }: Pick<Cause, "kind" | "problem">,
   tasks: readonly Task[],

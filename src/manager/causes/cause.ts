@@ -47,7 +47,7 @@ export type CauseKind =
   | "recent-release"
   | "rolled-back";
 
-/** `failing`: clients or the service's work suffer. `warning`: they may, or they did a moment ago. */
+/** How bad a cause is. `failing`: clients or the service's work suffer. `warning`: they may, or they did a moment ago. */
 export type Severity = "failing" | "warning";
 
 /**
@@ -64,7 +64,7 @@ export type DeployState = "pending" | "done" | "failed";
 export interface Cause {
   readonly kind: CauseKind;
   readonly severity: Severity;
-  /** Written like an error: in lower case, and without a full stop. */
+  /** What is wrong, written like an error: in lower case, and without a full stop. */
   readonly problem: string;
   /** The advice, in whole sentences. Empty if none is known. */
   readonly fix: string;
@@ -79,8 +79,8 @@ export interface Cause {
   /** Without a fix: what was checked. */
   readonly checked?: string;
   /**
-   * Absent if the harm is seen or certain. `possible`: the fact may be intended, and can also make a program fail.
-   * `none`: it explains no failure. `judged` decides from this whether the cause is a problem.
+   * How certain the harm is. Absent if the harm is seen or certain. `possible`: the fact may be intended, and can also
+   * make a program fail. `none`: it explains no failure. `judged` decides from this whether the cause is a problem.
    */
   readonly harm?: "possible" | "none";
   readonly taskIDs: readonly string[];

@@ -78,7 +78,10 @@ function stateOfTasks(subject: Subject): DeployState {
   return doneIf(condition !== "starting" && !hasVacancy(subject) && isMonitored);
 }
 
-/** No update monitors the tasks of a first deploy. A task that follows a failure has a cause until it has recovered. */
+/**
+ * Whether the task has run for the monitoring time. No update monitors the tasks of a first deploy. A task that follows a
+ * failure has a cause until it has recovered.
+ */
 function hasOutlivedMonitoring(subject: Subject, task: Task): boolean {
   const { service, nowMs } = subject;
   // A node without a session cannot report the failure of a new task.

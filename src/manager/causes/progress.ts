@@ -23,7 +23,7 @@ export interface JobResult {
 
 export interface Progress {
   readonly condition: Exclude<Condition, Severity>;
-  /** One line, as "2 of 3 tasks run". */
+  /** The progress in one line, as "2 of 3 tasks run". */
   readonly summary: string;
   readonly job?: JobResult;
   /** The numbers in the summary. Absent for a job, and for a service that is held or stopped. */

@@ -14,13 +14,16 @@ import { copyProgress } from "./tasks/image-copies.ts";
 import { type Failure, failureOf } from "./tasks/task-failure.ts";
 import { waitedMs, waitOf } from "./tasks/task-waits.ts";
 
-/** Docker's texts contain colons and semicolons themselves. Programs that read `service ps` split its lines at "|". */
+/**
+ * Separates the parts of an error. Docker's texts contain colons and semicolons themselves. Programs that read `service
+ * ps` split its lines at "|".
+ */
 const SEPARATOR = " — ";
 
-/** An ordinary wait on a node shows as an error after this time, because `service ps` does not print the message. */
+/** The time after which an ordinary wait on a node shows as an error, because `service ps` does not print the message. */
 const LONG_WAIT_MS = 15_000;
 
-/** Causes in the error of one task. `weft why` shows all. */
+/** The number of causes in the error of one task. `weft why` shows all. */
 const SHOWN_MAX = 3;
 
 /** Returns a function that gives the error of any task of the snapshot. */
@@ -50,7 +53,10 @@ export function taskErrors(snapshot: Snapshot, nowMs: number): (task: Task) => s
   };
 }
 
-/** A cause about published ports concerns all tasks, unless it names some. Ended tasks have their own failure. */
+/**
+ * Whether the task's error shows the cause. A cause about published ports concerns all tasks, unless it names some. Ended
+ * tasks have their own failure.
+ */
 function isShownAt(task: Task, cause: Cause, isNamed: boolean): boolean {
   if (cause.kind === "node-down") return isNamed;
   if (!isInPhase(task, "pending", "starting", "running")) return false;
@@ -60,7 +66,7 @@ function isShownAt(task: Task, cause: Cause, isNamed: boolean): boolean {
   return isNamed || (cause.taskIDs.length === 0 && cause.ports.length > 0);
 }
 
-/** Only a user ends a wait for data, so its error has the commands too. */
+/** Adds the fix to the text of a wait for data, because only a user ends that wait. */
 function withExits(cause: Cause): Cause {
   const isWait = cause.kind === "volume" && cause.severity === "failing" && cause.fix !== "";
   return isWait ? { ...cause, problem: `${cause.problem}. ${cause.fix}` } : cause;

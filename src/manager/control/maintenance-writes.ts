@@ -4,7 +4,7 @@ import { findCluster } from "../store/queries/finders.ts";
 import { maintenanceOf } from "../store/queries/maintenance.ts";
 import type { Transaction } from "../store/store.ts";
 
-/** Without a message, the maintenance ends. */
+/** Sets the message of a stack's maintenance. Without a message, the maintenance ends. */
 export function putMaintenance(tx: Transaction, stack: string, message: string | undefined): void {
   const found = findCluster(tx);
   if (found === undefined || maintenanceOf(tx, stack) === message) return;

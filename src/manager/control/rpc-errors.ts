@@ -15,7 +15,7 @@ const CLASS_BY_RPC_CODE = {
   InvalidArgument: InvalidParameterError,
   NotFound: NotFoundError,
   AlreadyExists: ConflictError,
-  /** Engine 20.10 answers 400. */
+  /** The class is that of status 400, as in Engine 20.10. */
   FailedPrecondition: InvalidParameterError,
   Unimplemented: NotImplementedError,
   Unknown: SystemError,

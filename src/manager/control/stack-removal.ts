@@ -18,7 +18,7 @@ import { removeNetwork } from "./networks/network-writes.ts";
 import { removePayload } from "./payloads/payload-writes.ts";
 
 export interface StackRemoval {
-  /** As "service shop_web". */
+  /** The removed objects, as "service shop_web". */
   readonly removed: readonly string[];
   /** One sentence for each object that something outside the stack uses. */
   readonly kept: readonly string[];
@@ -66,7 +66,7 @@ export function removeStack(tx: Transaction, stack: string): StackRemoval {
   return { removed, kept };
 }
 
-/** Docker's refusal has only the service's ID. */
+/** The name of a service that uses the network. Docker's refusal has only its ID. */
 function serviceIn(snapshot: Snapshot, { id }: Network): string | undefined {
   return snapshot
     .list("service")

@@ -75,7 +75,10 @@ function volumeMountsOf({ taskTemplate }: ServiceSpec): readonly Mount[] {
   return mounts.filter(({ type, source }) => type === "volume" && Boolean(source));
 }
 
-/** A deploy gives the stack's label to each volume that its file does not call external. */
+/**
+ * Whether the volume is external to its stack. A deploy gives the stack's label to each volume that its file does not call
+ * external.
+ */
 function isExternal({ volumeOptions }: Mount): boolean {
   return stackOf({ labels: volumeOptions?.labels ?? {} }) === undefined;
 }

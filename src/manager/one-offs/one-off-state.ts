@@ -10,7 +10,7 @@ import { writersBeside } from "../orchestrator/placement/one-off-writers.ts";
 import type { Snapshot } from "../store/store.ts";
 
 export type OneOffState =
-  /** `wait` is present if a step takes long. */
+  /** The node prepares the task. `wait` is present if a step takes long. */
   | { readonly kind: "preparing"; readonly wait?: string }
   /** The container exists, so the client can attach to it. */
   | { readonly kind: "prepared" }
@@ -40,7 +40,10 @@ export function oneOffStateOf(snapshot: Snapshot, task: Task, nowMs: number): On
   return { kind: "preparing", ...defined({ wait: waitOf(task, nowMs) }) };
 }
 
-/** The node has reported the image's `VOLUME`s by now, which the plan may have lacked. */
+/**
+ * The state of a task whose container exists. The node has reported the image's `VOLUME`s by now, which the plan may have
+ * lacked.
+ */
 function preparedState(snapshot: Snapshot, task: Task): OneOffState {
   const writers = writersBeside(snapshot, task);
   const running = writers.find((writer) => isWanted(writer.task));

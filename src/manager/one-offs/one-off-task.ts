@@ -8,7 +8,7 @@ import type { Labels, Service, Task, TaskSpec } from "../../shared/cluster/objec
 
 export interface OneOffRequest {
   readonly service: string;
-  /** Replaces the service's arguments. */
+  /** The command, which replaces the service's arguments. */
   readonly command: readonly string[];
   readonly entrypoint?: string;
   readonly env?: readonly string[];
@@ -17,10 +17,13 @@ export interface OneOffRequest {
   readonly terminal?: { readonly rows: number; readonly columns: number };
 }
 
-/** With the suffix, the name still fits into a label of DNS. */
+/** The length of the service's name in the task's. With the suffix, that still fits into a label of DNS. */
 const NAME_LENGTH_MAX = 50;
 
-/** Its node prepares it, and then waits for the order to start. So the client can attach before the first output. */
+/**
+ * The new task. Its node prepares it, and then waits for the order to start. So the client can attach before the first
+ * output.
+ */
 export function oneOffTask(
   service: Service,
   request: OneOffRequest,

@@ -57,7 +57,10 @@ export function planOneOff(
   throw new ConflictError(`${where} run a command of ${service.spec.name}\n${reasons.join("\n")}`);
 }
 
-/** Running tasks come first, then other wanted ones. Among these, the lowest slot and its newest task come first. */
+/**
+ * Orders the service's tasks. Running tasks come first, then other wanted ones. Among these, the lowest slot and its
+ * newest task come first.
+ */
 function byRelevance(a: Task, b: Task): number {
   const rankOf = (task: Task) => (isInPhase(task, "running") ? 0 : isWanted(task) ? 1 : 2);
   return (
@@ -111,7 +114,7 @@ function iterationOf(service: Service): number | undefined {
   return isJob(service.spec) ? (service.jobStatus?.jobIteration ?? 0) : undefined;
 }
 
-/** The nodes of the service's tasks come first, because they have its image. */
+/** The nodes in the order of preference. Those of the service's tasks come first, because they have its image. */
 function inOrderOfUse(snapshot: Snapshot, tasks: readonly Task[]): readonly Node[] {
   const used = tasks.flatMap(({ nodeID = "" }) => snapshot.get("node", nodeID) ?? []);
   const loadOf = ({ id }: Node) => snapshot.tasksOfNode(id).filter(isWanted).length;
@@ -129,7 +132,10 @@ function placedOn(snapshot: Snapshot, task: Task, node: Node): Task {
   return { ...task, nodeID: node.id, ...defined({ oneOff }) };
 }
 
-/** Stored files are read-only while another task should run on them. The task waits for a writer that is stopping. */
+/**
+ * The task with mounts that make it no second writer. Stored files are read-only while another task should run on them.
+ * The task waits for a writer that is stopping.
+ */
 function withoutSecondWriter(snapshot: Snapshot, task: Task): Task {
   const taken = writersBeside(snapshot, task)
     .filter((writer) => isWanted(writer.task))

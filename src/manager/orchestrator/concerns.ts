@@ -72,7 +72,7 @@ function releasedBy(change: Change & { kind: "task" }, snapshot: Snapshot): read
   return awaitingWriters(snapshot.list("task"));
 }
 
-/** The task may be their twin, or decide whether they are databases. */
+/** The services that write to the task's mounts. The task may be their twin, or decide whether they are databases. */
 function otherWritersOf({ spec }: Task, snapshot: Snapshot): readonly string[] {
   return servicesWriting(snapshot, spec)
     .filter(

@@ -32,7 +32,7 @@ import type { Snapshot } from "../store/store.ts";
 import { ServiceSpread } from "./service-spread.ts";
 import { movableTaskOf, whyServiceStays } from "./staying.ts";
 
-/** A move fails if its successor is not ready after this time. The pull of its image has its own limit. */
+/** The time in which a move's successor has to be ready, or the move fails. The pull of its image has its own limit. */
 export const START_MS_MAX = 300_000;
 
 const MOVED: MoveResult = { kind: "moved" };
@@ -44,7 +44,7 @@ const CHANGED = skipped("the task has changed since the plan");
 export type Step =
   | MoveResult
   | { readonly kind: "begin"; readonly moving: MovingTasks }
-  /** Without an event, the move may be over after `forMs`. */
+  /** The move continues. Without an event, the move may be over after `forMs`. */
   | { readonly kind: "wait"; readonly forMs?: number };
 
 /** The step for the first move without a result. `waitedMs` is the time since one of its two tasks changed its state. */
@@ -78,7 +78,10 @@ export function nextStep(snapshot: Snapshot, rebalancing: Rebalancing, waitedMs:
   return trialResult(successor, waitedMs);
 }
 
-/** With stop-first, the successor starts only when it has the slot. It is monitored before the next task moves. */
+/**
+ * The result of a move whose successor has the slot. With stop-first, the successor starts only when it has the slot. It
+ * is monitored before the next task moves.
+ */
 function resultInSlot(service: Service, successor: Task, waitedMs: number): Step {
   if (!isWanted(successor) && !hasFailed(successor)) return CHANGED;
   if (!isHealthy(successor)) return trialResult(successor, waitedMs);
@@ -129,7 +132,7 @@ function changeOf(snapshot: Snapshot, { from }: Move): MoveResult {
   return skipped(`its node ${nodeName(node)} is not ready and active`);
 }
 
-/** A service is tried only once on a node where it fails. */
+/** The result of an earlier failed move of the service to this node. A service is tried only once on a node where it fails. */
 function earlierFailure({ moves, results }: Rebalancing, move: Move): MoveResult | undefined {
   const hasFailed = results.some(
     ({ kind }, at) =>

@@ -32,7 +32,7 @@ export interface Written extends Pick<Release, "stack" | "choices"> {
   readonly touched: ReadonlySet<string>;
   /** The services that a rollback has not given their earlier versions. */
   readonly stayed?: readonly Stay[];
-  /** False if the deploy has written nothing, or only runs its jobs again. */
+  /** Whether the deploy changes the stack. False if the deploy has written nothing, or only runs its jobs again. */
   readonly changes: boolean;
   readonly now: string;
 }

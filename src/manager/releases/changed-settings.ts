@@ -13,7 +13,7 @@ const WORDS: Readonly<Record<string, string>> = {
   mode: "replicas",
 };
 
-/** As "image" or "restart_policy". The values stay out, because they can be passwords. */
+/** The changed settings, as "image" or "restart_policy". The values stay out, because they can be passwords. */
 export function changedSettings(before: ServiceSpec, after: ServiceSpec): readonly string[] {
   const [old, next] = [levelsOf(before), levelsOf(after)];
   const fields = old.flatMap((level, at) =>

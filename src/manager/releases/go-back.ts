@@ -44,7 +44,7 @@ export interface Return extends Wanted {
 export interface Returned {
   readonly services: readonly PlannedService[];
   readonly stayed: readonly Stay[];
-  /** The transaction must be dropped if there are any. */
+  /** The services whose earlier versions fail a check. The transaction must be dropped if there are any. */
   readonly refused: readonly RefusedService[];
 }
 
@@ -90,7 +90,10 @@ export function goBack(tx: Transaction, { stack, isForced, now, ...wanted }: Ret
   };
 }
 
-/** Secrets keep their present values, and an earlier `--force` restarts nothing again. */
+/**
+ * The earlier spec with the settings that do not go back. Secrets keep their present values, and an earlier `--force`
+ * restarts nothing again.
+ */
 function withPresentSettings(
   tx: Transaction,
   old: ServiceSpec,
@@ -109,7 +112,10 @@ function withPresentSettings(
   });
 }
 
-/** A job can take its earlier version without a run. A service that is used as one cannot, once the present version has begun. */
+/**
+ * Whether the service is used as a job, and its present version has begun. A job can take its earlier version without a
+ * run. A service that is used as one cannot, once the present version has begun.
+ */
 function hasRunOnce(snapshot: Snapshot, service: Service): boolean {
   const hasBegun = (task: Task) => isOfLatestSpec(snapshot, service, task) && mayHaveRun(task);
   return runsOnce(snapshot, service) && snapshot.tasksOfService(service.id).some(hasBegun);
@@ -149,7 +155,7 @@ function skipRun(tx: Transaction, id: string, isUsedAsJob: boolean): void {
     tx.put("service", { ...service, jobStatus: { ...jobStatus, isSkipped: true } });
 }
 
-/** The stack's own configs get their earlier content back. Other stacks may use an external one. */
+/** Gives the stack's own configs their earlier content back. Other stacks may use an external one. */
 function restoreFiles(tx: Transaction, spec: ServiceSpec): void {
   for (const kind of PAYLOAD_KINDS) {
     for (const id of referencedIDs(spec.taskTemplate.containerSpec, kind)) {

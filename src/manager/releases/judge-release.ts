@@ -15,7 +15,7 @@ import { servicesOfStack } from "./running-release.ts";
 import { failureIn, works } from "./service-failure.ts";
 import { runsAtWrite } from "./single-runs.ts";
 
-/** A database without a health check may need this long to accept clients, as when it first creates its files. */
+/** The time that a database without a health check may need to accept clients, as when it first creates its files. */
 const DATABASE_START_MS = 60_000;
 
 export type Verdict =
@@ -69,7 +69,7 @@ export function judgeRelease(
   return canary === undefined ? { kind: "good" } : { kind: "canary", service: canary.name };
 }
 
-/** The rollback that a file has asked for is the release's own failure. */
+/** Whether the service still has the release's version. The rollback that a file has asked for is the release's own failure. */
 function hasVersion(service: Service, spec: ServiceSpec): boolean {
   return isSameVersion(service.spec, spec) || rollbackOf(service) === "automatic";
 }

@@ -10,13 +10,13 @@ import { lastRunsOf } from "./stored-runs.ts";
 
 export interface KeptImage {
   readonly service: string;
-  /** As in the container's spec. */
+  /** The image's name, as in the container's spec. */
   readonly image: string;
   /** The platforms that belong to its digest. Absent for a removed service. */
   readonly platforms?: NonNullable<TaskSpec["placement"]>["platforms"];
 }
 
-/** A removed service counts too, with the image that has last run on its files. */
+/** The images that the stack's services keep. A removed service counts too, with the image that has last run on its files. */
 export function keptImagesOf(snapshot: Snapshot, stack: string): readonly KeptImage[] {
   const services = servicesOfStack(snapshot, stack);
   const present = [...services.values()]

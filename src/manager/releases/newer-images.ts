@@ -45,7 +45,10 @@ export function withNewerImages(snapshot: Snapshot, stack: string, wanted: Wante
   return { specs, surplus: wanted.surplus.filter((service) => !kept.includes(service)), stayed };
 }
 
-/** Undefined if the service keeps its present image. */
+/**
+ * The last run on the service's stored files, for a return to another image. Undefined if the service keeps its present
+ * image.
+ */
 function ownRunOf(runs: readonly LastRun[], service: Service, spec: ServiceSpec) {
   if (hasImageOf(spec, imageIn(service.spec.taskTemplate))) return undefined;
   const mountsFiles = (run: LastRun) =>
@@ -53,7 +56,10 @@ function ownRunOf(runs: readonly LastRun[], service: Service, spec: ServiceSpec)
   return runs.find((run) => run.service === spec.name && mountsFiles(run));
 }
 
-/** For a removed service. Its files may have passed to a later service with another name, but not to its own neighbours. */
+/**
+ * The last run on a removed service's files. Its files may have passed to a later service with another name, but not to
+ * its own neighbours.
+ */
 function runOnFilesOf(runs: readonly LastRun[], spec: ServiceSpec, neighbours: readonly string[]) {
   return runs.find(
     (run) =>

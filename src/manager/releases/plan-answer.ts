@@ -1,7 +1,7 @@
 /** The changes of a deploy or a rollback, as clients get them. */
 
 export interface PlanAnswer {
-  /** Sorted by name. It lacks the refused ones. */
+  /** The services, sorted by name, without the refused ones. */
   readonly Services: readonly PlannedService[];
   /** The errors that the deploy would meet, as "service shop_web: …". */
   readonly Refusals: readonly string[];
@@ -17,15 +17,16 @@ export interface PlanAnswer {
 export interface CommitAnswer extends PlanAnswer {
   /** The release to wait for. */
   readonly Release: number;
-  /** False if nothing has changed since that release. */
+  /** Whether the commit has made that release. False if nothing has changed since it. */
   readonly IsNew: boolean;
 }
 
 export interface PlannedService {
   readonly Name: string;
   /**
-   * `run`: a job without a change runs again. `retry`: so does a service whose last update has failed. `left` and
-   * `inactive`: the stack has the service, and the request does not. `database` and `job`: a rollback leaves it as it is.
+   * What the plan does with the service. `run`: a job without a change runs again. `retry`: so does a service whose last
+   * update has failed. `left` and `inactive`: the stack has the service, and the request does not. `database` and `job`: a
+   * rollback leaves it as it is.
    */
   readonly Action:
     | ("create" | "change" | "keep" | "run" | "retry" | "remove")

@@ -38,7 +38,7 @@ export function withPresentPrivateFiles(
   };
 }
 
-/** Undefined if the old pack has the present private files. */
+/** The old pack with the present private files. Undefined if it has them already. */
 function mergedPack(
   tx: Transaction,
   key: string,

@@ -3,11 +3,11 @@ import { present } from "../../base/data/defined.ts";
 import { isUndone, type Release } from "../store/records/releases.ts";
 import { changedSettings } from "./changed-settings.ts";
 
-/** It has no value of a spec, because those can be passwords. */
+/** The changes of one release. They have no value of a spec, because those can be passwords. */
 export interface ReleaseChanges {
   /** The release that it is compared with. Absent for a stack's first one. */
   readonly Since?: number;
-  /** Sorted by name. `drop`: only the earlier release has the service. */
+  /** The services, sorted by name. `drop`: only the earlier release has the service. */
   readonly Services: readonly {
     readonly Name: string;
     readonly Action: "create" | "change" | "keep" | "drop";
@@ -15,7 +15,7 @@ export interface ReleaseChanges {
   }[];
 }
 
-/** Undefined if the release that it has replaced is no longer kept. */
+/** The release's changes. Undefined if the release that it has replaced is no longer kept. */
 export function changesOf(release: Release, kept: readonly Release[]): ReleaseChanges | undefined {
   let earlier: Release | undefined = release;
   do {

@@ -12,7 +12,7 @@ import { servicesOfStack } from "./running-release.ts";
 import { settleStack } from "./settle-stack.ts";
 import { hasRun } from "./task-runs.ts";
 
-/** A release that is under way is judged at this interval, because time alone can prove a task. */
+/** The interval at which a release that is under way is judged, because time alone can prove a task. */
 const JUDGE_MS = 500;
 
 export interface ReleaseKeeperComponents {
@@ -28,7 +28,7 @@ export class ReleaseKeeper implements Startable {
   readonly #reconciler: Reconciler;
   /** The stacks in which a task with stored files has changed. */
   readonly #changed = new Set<string>();
-  /** Set while a release is under way. */
+  /** The timer of the next judgement, while a release is under way. */
   #timer: Timer | undefined;
   #unsubscribe = () => {};
 
@@ -79,7 +79,7 @@ export class ReleaseKeeper implements Startable {
       );
   }
 
-  /** One stack's damaged service must not keep the other stacks from their undo. */
+  /** Judges one stack. Its damaged service must not keep the other stacks from their undo. */
   async #settle(stack: string): Promise<void> {
     try {
       const ended = await this.#store.update((tx) => settleStack(tx, stack, this.#clock.now()));

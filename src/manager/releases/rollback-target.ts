@@ -86,7 +86,10 @@ function originOf(releases: readonly Release[], { number, repeats }: Release): n
   return repeated === undefined ? (repeats ?? number) : originOf(releases, repeated);
 }
 
-/** A deploy of the old file after an undo repeats a release, so a return to that would change nothing. */
+/**
+ * Whether two releases have the same versions. A deploy of the old file after an undo repeats a release, so a return to
+ * that would change nothing.
+ */
 function hasSameSpecs({ specs }: Release, other: Release): boolean {
   const isKnown = (spec: ServiceSpec) =>
     other.specs.some((each) => each.name === spec.name && changedSettings(each, spec).length === 0);

@@ -22,14 +22,17 @@ export function servicesOfStack(snapshot: Snapshot, stack: string): ReadonlyMap<
   return new Map(services.map((service) => [service.spec.name, service]));
 }
 
-/** A secret's value belongs to no release. */
+/** The spec without its secrets, because a secret's value belongs to no release. The parts of a project's directory stay. */
 function withoutSecrets({ taskTemplate, ...spec }: ServiceSpec): ServiceSpec {
   const { secrets = [], ...container } = taskTemplate.containerSpec;
   const containerSpec = { ...container, secrets: secrets.filter(isProjectPart) };
   return { ...spec, taskTemplate: { ...taskTemplate, containerSpec } };
 }
 
-/** Undefined if an undo has left a service its version, or if other commands have given the services other versions. */
+/**
+ * The release whose versions the services have. Undefined if an undo has left a service its version, or if other commands
+ * have given the services other versions.
+ */
 export function runningRelease(snapshot: Snapshot, stack: string): Release | undefined {
   const services = servicesOfStack(snapshot, stack);
   const runs = (spec: ServiceSpec) => {

@@ -20,9 +20,12 @@ import type { Failure, KeptCause } from "../store/records/releases.ts";
 import { restoreHolding } from "../store/records/snapshot-records.ts";
 import type { Snapshot } from "../store/store.ts";
 
-/** A replica whose version has failed this often in a row fails its release. */
+/** The number of a replica's failures in a row that fail its release. */
 const FAILURES_MAX = 3;
-/** A node reports a crashed task's last log lines within this time. The verdict waits for them, because the undo may remove the task. */
+/**
+ * The time within which a node reports a crashed task's last log lines. The verdict waits for them, because the undo may
+ * remove the task.
+ */
 const OUTPUT_MS_MAX = 6_000;
 
 /** Whether the tasks run the service's spec, or have completed it. Problems of its routes and nodes do not count. */
@@ -42,11 +45,14 @@ export function works(snapshot: Snapshot, service: Service, nowMs: number): bool
 export interface Trial {
   readonly snapshot: Snapshot;
   readonly nowMs: number;
-  /** Crashes of tasks that were due earlier do not count. */
+  /** The time from which crashes count. Those of tasks that were due earlier do not. */
   readonly countsFromMs: number;
 }
 
-/** Undefined while the version may only be slow. `pauses`: the file has chosen that failure action. */
+/**
+ * The failure of the service's version. Undefined while the version may only be slow. `pauses`: the file has chosen that
+ * failure action.
+ */
 export function failureIn(trial: Trial, service: Service, pauses: boolean): Failure | undefined {
   const reason = reasonOf(trial, subjectOf(trial.snapshot, service, trial.nowMs), pauses);
   if (reason === undefined) return undefined;
@@ -61,7 +67,7 @@ export function failureIn(trial: Trial, service: Service, pauses: boolean): Fail
   return { service: service.spec.name, reason, task, causes: causesOf(trial, service, failed) };
 }
 
-/** The rollback that a file has asked for has already replaced the failed version. */
+/** The version that has failed. A rollback that the file has asked for has already replaced it. */
 function failedVersionOf({ specVersion, updateStatus }: Service): number {
   return updateStatus?.failure?.specVersion ?? specVersion.index;
 }

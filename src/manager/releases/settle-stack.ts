@@ -20,8 +20,8 @@ import { undoRelease } from "./undo.ts";
 import { unprovenAfter } from "./unproven.ts";
 
 /**
- * A release can wait for days, as for a canary's promotion. From this age on, each of its services that works has passed,
- * so that a later outage undoes nothing.
+ * The age from which each working service of a release has passed, so that a later outage undoes nothing. A release can
+ * wait for days, as for a canary's promotion.
  */
 const LONG_WAIT_MS = 10 * 60_000;
 
@@ -47,7 +47,7 @@ export function settleStack(tx: Transaction, stack: string, nowMs: number): Rele
   return release;
 }
 
-/** Undefined if the state stays as it is. */
+/** The release's next state. Undefined if the state stays as it is. */
 function nextState(
   tx: Transaction,
   release: Release,
@@ -80,7 +80,7 @@ function nextState(
   }
 }
 
-/** Undefined unless a further service has passed. */
+/** Marks the services that have passed. Undefined unless a further one has. */
 function withPassed(
   tx: Transaction,
   { stack, createdAt }: Release,

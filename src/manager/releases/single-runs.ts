@@ -7,7 +7,7 @@ import { slotsOf } from "../orchestrator/slots/slots.ts";
 import { dependentsOf } from "../orchestrator/start-order/dependencies.ts";
 import type { Snapshot } from "../store/store.ts";
 
-/** A write runs such a job. A write of a scheduled job only changes its later runs. */
+/** Whether a write runs the job. A write of a scheduled job only changes its later runs. */
 export function runsAtWrite(spec: ServiceSpec): boolean {
   return isJob(spec) && !isScheduled(spec);
 }

@@ -14,7 +14,10 @@ interface NetworkWriter {
   readonly addNetwork: (tx: Transaction, request: NetworkCreateRequest) => void;
 }
 
-/** Only a network's labels can change, because containers and the nodes' kernels have the rest. */
+/**
+ * Creates a network, or compares the existing one. Only a network's labels can change, because containers and the nodes'
+ * kernels have the rest.
+ */
 export function writeNetwork(
   tx: Transaction,
   { stack, addNetwork }: NetworkWriter,
@@ -33,7 +36,10 @@ export function writeNetwork(
   tx.put("network", { ...stored, spec: { ...stored.spec, labels: request.labels } });
 }
 
-/** The file's keys. A trial creation gives the request the form that the store has. */
+/**
+ * The file's keys in which the request differs from the stored network. A trial creation gives the request the form that
+ * the store has.
+ */
 function changedKeys(tx: Transaction, stored: Network, request: NetworkCreateRequest) {
   const trial = trialOn(tx);
   trial.delete("network", stored.id);

@@ -35,7 +35,7 @@ import {
 
 /** A request, with what the manager has looked up before the transaction. */
 export interface Deploy extends DeployRequest {
-  /** By the service's name. */
+  /** The image of each service, by the service's name. */
   readonly images: ReadonlyMap<string, ImageChoice>;
   readonly addNetwork: (tx: Transaction, request: NetworkCreateRequest) => void;
   readonly now: string;
@@ -43,7 +43,7 @@ export interface Deploy extends DeployRequest {
 
 interface WrittenService {
   readonly planned: PlannedService;
-  /** Needs the other services' writes. */
+  /** The warnings about the write. They need the other services' writes. */
   readonly warnings: () => readonly string[];
 }
 

@@ -11,7 +11,10 @@ import type { Snapshot } from "../store/store.ts";
 import { servicesOfStack } from "./running-release.ts";
 import type { DeployRequest } from "./stack-request.ts";
 
-/** Two files of one directory get the same stack's name, and one of them must not replace or prune the other. */
+/**
+ * Refuses a deploy from other files than the stack's last ones. Two files of one directory get the same stack's name, and
+ * one of them must not replace or prune the other.
+ */
 export function otherFilesRefusals(snapshot: Snapshot, request: DeployRequest): readonly string[] {
   const { stack, origin, specs, prunes, inactive } = request;
   const services = servicesOfStack(snapshot, stack);
@@ -33,7 +36,10 @@ export function otherFilesRefusals(snapshot: Snapshot, request: DeployRequest): 
   return [`stack ${stack}: --prune would remove all its services, ${all}. ${fix}`];
 }
 
-/** Files of the same names may belong to another repository, or lack their variables. A further `.env` empties nothing. */
+/**
+ * Says how the deploy's source differs from that of the last one. Files of the same names may belong to another
+ * repository, or lack their variables. A further `.env` empties nothing.
+ */
 function otherSourceOf(
   deploys: readonly ReleaseOrigin[],
   origin: ReleaseOrigin,
@@ -55,7 +61,10 @@ export function hasSameFiles(last: ReleaseOrigin, origin: ReleaseOrigin): boolea
   );
 }
 
-/** A renamed service would write the same files as its earlier self, or wait for it. A held one runs no task. */
+/**
+ * Refuses a deploy that leaves a service behind which writes a mount of the file. A renamed service would write the same
+ * files as its earlier self, or wait for it. A held one runs no task.
+ */
 export function sharedMountRefusals(
   specs: readonly ServiceSpec[],
   left: readonly Service[],
@@ -77,7 +86,10 @@ export function sharedMountRefusals(
     );
 }
 
-/** A service becomes a job when another one waits for its end. Docker's own text names no way out. */
+/**
+ * Refuses a change between a service and a job. A service becomes a job when another one waits for its end. Docker's own
+ * text names no way out.
+ */
 export function refuseOtherMode(stored: ServiceSpec, spec: ServiceSpec): void {
   if (isJob(stored) === isJob(spec)) return;
   const [has, gets] = isJob(stored) ? ["a job", "a service"] : ["a service", "a job"];

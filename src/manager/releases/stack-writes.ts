@@ -127,7 +127,7 @@ export function refuse(refusals: readonly string[]): void {
   if (refusals.length > 0) throw new InvalidParameterError(refusals.join("\n"));
 }
 
-/** Empty if `write` succeeds. */
+/** The refusals that `write` meets. Empty if it succeeds. */
 export function refusalsOf(object: string, write: () => void): readonly string[] {
   const reason = reasonAgainst(write);
   return reason === undefined ? [] : [`${object}: ${reason}`];

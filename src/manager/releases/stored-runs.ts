@@ -19,7 +19,10 @@ import { servicesOfStack } from "./running-release.ts";
 import { runsAtWrite } from "./single-runs.ts";
 import { hasRun, mayHaveRun } from "./task-runs.ts";
 
-/** Tasks are deleted with their service and from its history, so the store records what they show. */
+/**
+ * Records the image that has last run on each service's stored files. Tasks are deleted with their service and from its
+ * history, so the store records what they show.
+ */
 export function recordRuns(tx: Transaction, stack: string, snapshot: Snapshot = tx): void {
   const known = new Set([
     ...servicesOfStack(snapshot, stack).keys(),
@@ -29,7 +32,7 @@ export function recordRuns(tx: Transaction, stack: string, snapshot: Snapshot = 
   if (!sameValue(runs, recordedRunsOf(tx, stack))) putLastRuns(tx, stack, runs);
 }
 
-/** One for each service that has or had stored files, the newest first. A task that may be starting counts as a run. */
+/** The last run of each service that has or had stored files, the newest first. A task that may be starting counts as a run. */
 export function lastRunsOf(snapshot: Snapshot, stack: string): readonly LastRun[] {
   return runsIn(snapshot, stack, mayHaveRun);
 }
@@ -91,7 +94,7 @@ function runAfter(
   return runOf(service, task.spec, task, mounts) ?? kept;
 }
 
-/** Undefined without stored files. */
+/** The run on the service's stored files. Undefined without such files. */
 function runOf(
   { spec }: Service,
   template: TaskSpec,

@@ -11,8 +11,9 @@ import { releasesOf } from "../store/records/releases.ts";
 import type { Snapshot } from "../store/store.ts";
 
 /**
- * A version that other commands have deployed may have anonymous volumes. A release has moved their files into named
- * ones, so that version needs those. `service` is undefined if it was removed.
+ * The earlier spec with the volumes that have its files today. A version that other commands have deployed may have
+ * anonymous volumes. A release has moved their files into named ones, so that version needs those. `service` is undefined
+ * if it was removed.
  */
 export function withTakenFiles(
   snapshot: Snapshot,

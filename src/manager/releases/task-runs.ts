@@ -9,7 +9,7 @@ export function hasRun({ status: { state, err, containerStatus } }: Task): boole
   return state === "shutdown" && containerStatus !== undefined;
 }
 
-/** A task with the order to run may have started since its node's last report. */
+/** Whether the task's program may have run. A task with the order to run may have started since its node's last report. */
 export function mayHaveRun(task: Task): boolean {
   if (hasRun(task) || task.status.state === "starting") return true;
   return !hasEnded(task) && task.desiredState === "running" && task.nodeID !== undefined;

@@ -14,7 +14,7 @@ interface Undo {
   readonly now: string;
 }
 
-/** Returns the services that have not gone back. */
+/** Makes the undo's writes, and returns the services that have not gone back. */
 export function undoRelease(tx: Transaction, undo: Undo, way: WayBack): readonly Stay[] {
   const { stack, choices } = undo.release;
   const earlier = tx.kept();
@@ -44,7 +44,10 @@ export function undoRelease(tx: Transaction, undo: Undo, way: WayBack): readonly
   ];
 }
 
-/** No user waits for an undo, so a refused service stays, and the others go back. Its ports may then refuse a further one. */
+/**
+ * Goes back without the services that fail a check. No user waits for an undo, so a refused service stays, and the others
+ * go back. Its ports may then refuse a further one.
+ */
 function withoutRefused(
   tx: Transaction,
   wanted: Return,
@@ -59,7 +62,10 @@ function withoutRefused(
   };
 }
 
-/** As after an automatic rollback, the service has no previous spec, and `weft why` warns until the next deploy. */
+/**
+ * Marks the service as undone. As after an automatic rollback, the service has no previous spec, and `weft why` warns
+ * until the next deploy.
+ */
 function asUndone(service: Service, failed: Service, { release, failure, now }: Undo): Service {
   const { previousSpec: _spec, previousRegistryAuth: _login, ...undone } = service;
   if (undone.updateStatus === undefined) return undone;

@@ -24,7 +24,7 @@ export function unprovenAfter(
   });
 }
 
-/** A version that has worked counts also while an outage makes it fail. */
+/** The service's last version that has worked. A version that has worked counts also while an outage makes it fail. */
 export function lastWorkedOf(
   snapshot: Snapshot,
   service: Service,

@@ -25,7 +25,7 @@ export function awaitsDeviceReports(task: Task, snapshot: Snapshot): boolean {
     .some((node) => paths.some((path) => node.description?.devices?.[path] === undefined));
 }
 
-/** A global service's task has its node, and creates its paths there. */
+/** The paths that the task needs on its node. A global service's task has its node, and creates its paths there. */
 export function pathsSoughtBy(task: Task): readonly string[] {
   const { slot, serviceAnnotations, spec } = asReplica(task);
   return slot === undefined
@@ -33,7 +33,10 @@ export function pathsSoughtBy(task: Task): readonly string[] {
     : soughtPathsOf(serviceAnnotations.labels, spec.containerSpec.mounts);
 }
 
-/** A writer that may wait for a reader does not count. It goes to the node that has the path by then. */
+/**
+ * Whether a task is to write the path. A writer that may wait for a reader does not count. It goes to the node that has
+ * the path by then.
+ */
 export function hasWriter(snapshot: Snapshot, path: string): boolean {
   const readsWritten = (task: Task) =>
     pathsSoughtBy(task).some((read) => writersOf(snapshot, read).length > 0);

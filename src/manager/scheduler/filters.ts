@@ -64,7 +64,7 @@ const ready: FilterFactory = () => ({
   obstacles: ({ node }) => [unavailability(node) ?? []].flat(),
 });
 
-/** Undefined for a node that takes new tasks. */
+/** The obstacle of a node that takes no new tasks. Undefined for a node that takes new tasks. */
 export function unavailability(node: Node): Obstacle | undefined {
   const { availability } = node.spec;
   switch (nodeStateOf(node).kind) {
@@ -171,7 +171,7 @@ const presentDevices: FilterFactory = ({ spec }) => {
   };
 };
 
-/** A reader creates no path that another node has, or that a writer is about to create. */
+/** The rule for paths on the host. A reader creates no path that another node has, or that a writer is about to create. */
 const presentPaths: FilterFactory = (task, snapshot) => {
   const paths = pathsSoughtBy(task).filter(
     (path) =>
@@ -215,7 +215,7 @@ const maxReplicas: FilterFactory = (task) => {
   };
 };
 
-/** A node that cannot encrypt would send the packets of an encrypted network in plain text. */
+/** The rule for encrypted networks. A node that cannot encrypt would send the packets of an encrypted network in plain text. */
 const encryption: FilterFactory = (task, snapshot) => {
   const isNeeded = task.networksAttachments.some(({ network }) => {
     const found = snapshot.get("network", network.id);
@@ -248,7 +248,10 @@ const clusterVolumes: FilterFactory = (task, _snapshot, volumes) => {
   };
 };
 
-/** No task starts on a copy that `weft volume move` fills, has frozen or has left behind, or creates one that is missed. */
+/**
+ * The rule for copies of volumes. No task starts on a copy that `weft volume move` fills, has frozen or has left behind,
+ * or creates one that is missed.
+ */
 const usableCopies: FilterFactory = (task, snapshot) => {
   if (!hasDirectories(task)) return undefined;
   const obstacles = ({ node }: NodeInfo): readonly Obstacle[] => {
@@ -294,7 +297,10 @@ function parseOrNone(expressions: readonly string[]): readonly Constraint[] | un
 
 type Platform = NonNullable<Placement["platforms"]>[number];
 
-/** Image manifests and kernels use different names for the same processor. */
+/**
+ * Whether an image for this platform runs on the node. Image manifests and kernels use different names for the same
+ * processor.
+ */
 function runsOn({ architecture = "", os = "" }: Platform, { description }: Node): boolean {
   if (description === undefined) return false;
   const actual = description.platform;
@@ -304,7 +310,7 @@ function runsOn({ architecture = "", os = "" }: Platform, { description }: Node)
   );
 }
 
-/** A node that reports no plugins is accepted. Its Engine will report a missing one. */
+/** Whether the node has the plugin. A node that reports no plugins is accepted. Its Engine will report a missing one. */
 function hasPlugin({ description }: Node, type: string, name: string): boolean {
   const installed = description?.engine.plugins ?? [];
   return (

@@ -26,14 +26,14 @@ import type { EndpointOverride } from "./mesh/corrected-mesh.ts";
 import { meshOfStored, type StoredMesh, storedMeshParts } from "./stored-mesh.ts";
 
 const FORMAT: FileFormat = { current: 1, since: "0.1.0", migrations: [] };
-/** A write waits this long for further changes. A task's start makes several. */
+/** The time that a write waits for further changes. A task's start makes several. */
 const GATHER_MS = 250;
 /** The pause after a write of memory.json. After a power loss, its content may be this old. */
 const SELDOM_MS = 10_000;
 
 interface OwnTasks {
   readonly tasks: readonly Task[];
-  /** By task ID. */
+  /** The tasks' statuses, by task ID. */
   readonly statuses: Readonly<Record<string, TaskStatus>>;
   /** When tasks began to drain, by task ID, in milliseconds since 1970. */
   readonly drainingSince?: Readonly<Record<string, number>>;
@@ -55,7 +55,7 @@ interface Kept extends Partial<Omit<AgentState, "mesh">> {
 }
 
 export interface AgentFilesInit {
-  /** Another membership of this host has another ID, and its files are ignored. */
+  /** The node to which the file belongs. Another membership of this host has another ID, and its files are ignored. */
   readonly nodeID: string;
   /** The path of memory.json. */
   readonly path: string;
@@ -98,7 +98,7 @@ export class AgentFiles {
     facts.watch(["announced"], () => this.#mesh.markDirty());
   }
 
-  /** Undefined if no file of this membership is readable. */
+  /** Reads the agent's state. Undefined if no file of this membership is readable. */
   async read(): Promise<AgentState | undefined> {
     await migrateTasks(this.#tasksFile, this.#meshFile).catch((error: unknown) =>
       this.#init.log.warn("the tasks of an earlier version cannot be stored", { error }),
@@ -139,7 +139,7 @@ export class AgentFiles {
     await Promise.all([this.#meshOnDisk.stop(), this.#mesh.stop()]);
   }
 
-  /** The node has left the cluster. */
+  /** Removes the files, when the node has left the cluster. */
   async forget(): Promise<void> {
     await this.idle();
     await Promise.all([

@@ -41,7 +41,7 @@ import type { FactsOf } from "./facts.ts";
 import { type VolumeListing, volumeNamesOf } from "./volume-report.ts";
 
 export const COPY_RECORDS_FILE = "volumes.json";
-/** Beyond this number of volumes, or of bound paths, the oldest records go, first those of missing copies. */
+/** The number of recorded volumes, and that of bound paths. Beyond it the oldest records go, first those of missing copies. */
 const RECORDS_MAX = 128;
 const RETRY_MS = 30_000;
 
@@ -98,7 +98,7 @@ export class CopyRecorder {
     });
   }
 
-  /** The copies in a damaged file count as unknown. */
+  /** Reads the records. The copies in a damaged file count as unknown. */
   start(running: readonly Task[]): void {
     const { facts, log } = this.#components;
     this.#inherited = running;
@@ -165,7 +165,10 @@ export class CopyRecorder {
     }
   }
 
-  /** Call it before the task's container starts. Resolves when the disk has taken or refused the records. */
+  /**
+   * Records the task as the writer of its copies. Call it before the task's container starts. Resolves when the disk has
+   * taken or refused the records.
+   */
   async record(task: Task): Promise<void> {
     await this.#recordWriter(task, recordedMountsOf(task, this.#node));
     for (const volume of this.#volumesOf(task, { isWritten: true }))
@@ -309,7 +312,10 @@ export class CopyRecorder {
     });
   }
 
-  /** A task that has failed may have done so because its files vanished, so it has not removed them itself. */
+  /**
+   * Whether a task has been writing the copy. A task that has failed may have done so because its files vanished, so it
+   * has not removed them itself.
+   */
   #wasWritten({ generation, writers }: CopyRecord): boolean {
     const last = this.#components.facts.now.tasks.get(writers.at(-1)?.taskID ?? "");
     return this.#written.has(generation) && last?.status.state !== "failed";

@@ -24,13 +24,13 @@ import type { Holdings } from "./holdings.ts";
 import type { LAN, LANLink } from "./lan.ts";
 import type { FloatingProgram } from "./user-program.ts";
 
-/** After a failure the node leaves the address alone for this time, so that the next candidate tries. */
+/** The time for which the node leaves the address alone after a failure, so that the next candidate tries. */
 const FAILED_MS = 5_000;
-/** Another user of the address is reported after this time. Until then the gossip may still show that it is a member. */
+/** The time after which another user of the address is reported. Until then the gossip may still show that it is a member. */
 const REPORT_AFTER_MS = 2_000;
-/** A network cut may end during a probe. So the probe asks again this long before its end. */
+/** The time before its end at which a probe asks again, because a network cut may end meanwhile. */
 const LAST_ASK_MS = 3;
-/** The hosts of so many possible holders are probed. */
+/** The number of possible holders whose hosts are probed. */
 const HOSTS_MAX = 8;
 
 const TAKEN_HERE = "another program has put it on an interface of the host";
@@ -43,7 +43,7 @@ export interface AddressLoopComponents {
   readonly flows: FlowHandover;
   readonly hostProbe: EndpointProbe;
   readonly program?: FloatingProgram | undefined;
-  /** Undefined until the kernel has the mesh. */
+  /** What this node knows about the address. Undefined until the kernel has the mesh. */
   readonly situation: (address: string) => Situation | undefined;
   readonly linkFor: (address: string) => LANLink | undefined;
   readonly reachesHalf: () => Promise<boolean>;
@@ -83,7 +83,7 @@ export class AddressLoop {
     this.#loop.markDirty();
   }
 
-  /** The keeper continues to hold the address. */
+  /** Stops the loop. The keeper continues to hold the address. */
   async stop(): Promise<void> {
     this.#stopping.abort();
     await this.#loop.stop();

@@ -15,7 +15,10 @@ export function capacityFor(services: number): number {
   );
 }
 
-/** A server's protocol cannot change, so its name has it: `s3`, with `t` for TLS and `p` for the PROXY protocol. */
+/**
+ * The beginning of a server's name: `s3`, with `t` for TLS and `p` for the PROXY protocol. The name has the protocol,
+ * because that cannot change.
+ */
 export function serverPrefix(init: {
   readonly hasTLS: boolean;
   readonly isDefault: boolean;

@@ -19,7 +19,10 @@ export interface CheckedRoutes {
   readonly problems: readonly ProxyProblem[];
 }
 
-/** With one wrong route a service has none, or `/` would get the requests of a protected path. */
+/**
+ * The routes that pass the checks. With one wrong route a service has none, or `/` would get the requests of a protected
+ * path.
+ */
 export function checkedRoutes(all: readonly ProxyRoute[]): CheckedRoutes {
   const routes: ProxyRoute[] = [];
   const problems: ProxyProblem[] = [];

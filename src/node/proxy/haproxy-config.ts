@@ -22,21 +22,24 @@ import { repeatingBackendRules, repeatingRules } from "./version-rules.ts";
 
 /** A key of the table `latencies` is the service's index times this, plus the bucket. */
 export const LATENCY_KEY_FACTOR = 100;
-/** This bucket counts the responses with status 400 once more. */
+/** The bucket that counts the responses with status 400 once more. */
 export const REJECTED_BUCKET = 99;
 /** The same for the statuses from 500 on. 501 and 505 only refuse a client's method or HTTP version. */
 export const ERRED_BUCKET = REJECTED_BUCKET - 1;
-/** Limits a request's headers, and a command with a certificate. Each GET copies a whole buffer: see README.md. */
+/**
+ * The size of a buffer, which limits a request's headers, and a command with a certificate. Each GET copies a whole
+ * buffer: see README.md.
+ */
 export const BUFFER_BYTES = 32_768;
 /** The part of a buffer that stays free for the proxy's own headers. A route's headers have further room. */
 const REWRITE_BYTES = 1_024;
-/** An HTTP/2 client sends this much of a body in each round trip. */
+/** The part of a body that an HTTP/2 client sends in each round trip. */
 const UPLOAD_WINDOW_BYTES = 2 * 1_024 * 1_024;
-/** After this time a request that waits for a task gets 503. A working daemon ends the wait earlier. */
+/** The time after which a request that waits for a task gets 503. A working daemon ends the wait earlier. */
 const TASK_WAIT_MS = ROUTE_AWAITED_MS_MAX + 15_000;
 const TASK_POLL_MS = 50;
 
-/** Frameworks take the client, the host or the path from these. CGI and its relatives read "_" and "." as "-". */
+/** The headers from which frameworks take the client, the host or the path. CGI and its relatives read "_" and "." as "-". */
 const PROXY_HEADERS = [
   ...["forwarded", "proxy", "x-forwarded.*", "x-real-ip", "x-host", "x-http-host-override"],
   ...["x-original-(ur[il]|host|forwarded.*)", "x-rewrite-ur[il]", "x-envoy-original-.*"],
@@ -190,7 +193,10 @@ ${repeatingBackendRules()}
 `;
 }
 
-/** The default service gets the headers as they came, and decides itself whom it trusts. */
+/**
+ * The rules that set the forwarding headers. The default service gets the headers as they came, and decides itself whom it
+ * trusts.
+ */
 function forwardingRules(sockets: Sockets, scheme: keyof ProxyPorts): string {
   const { settings, ports, hasDefault } = sockets;
   const port = settings.trustHeaders
@@ -208,7 +214,7 @@ function forwardingRules(sockets: Sockets, scheme: keyof ProxyPorts): string {
   return rules.map((rule) => `  http-request ${rule}${condition}\n`).join("");
 }
 
-/** A section of defaults cannot inherit rules, so both have those of `taskRules`. */
+/** The sections of defaults for the backends. A section of defaults cannot inherit rules, so both have those of `taskRules`. */
 function backendDefaults(directory: string, sockets: Sockets): string {
   const connecting = `  source ${sockets.source ?? "0.0.0.0"}
   balance roundrobin
@@ -232,7 +238,7 @@ ${taskRules(directory, sockets)}
 ${repeatingRules(directory, clientOf(sockets))}`;
 }
 
-/** The answers that the proxy gives in a backend count for its service. */
+/** The rules of the backends for tasks. The answers that the proxy gives in a backend count for its service. */
 function taskRules(directory: string, sockets: Sockets): string {
   const { ports } = sockets;
   const map = (name: MapName) => mapFile(directory, name);

@@ -37,9 +37,9 @@ import {
 import { tableCommands } from "./table-commands.ts";
 import { resetConnectionsTo } from "./task-connections.ts";
 
-/** After this time the connections to a task that the view does not have are reset. Its node may be dead. */
+/** The time after which the connections to a task that the view does not have are reset. Its node may be dead. */
 const RESET_AFTER_MS = 4_000;
-/** After this time the requests that are still there are ended. Some kernels cannot reset connections. */
+/** The time after which the requests that are still there are ended. Some kernels cannot reset connections. */
 const END_AFTER_MS = 10_000;
 
 export interface ProcessInit {
@@ -56,21 +56,21 @@ export class HAProxyProcess {
   readonly #init: ProcessInit;
   readonly #failures = new RouteFailures();
   readonly #accepts = new AcceptWatch();
-  /** Spares an idle proxy the statistics of all backends. */
+  /** The result of the last look. It spares an idle proxy the statistics of all backends. */
   #looked:
     | { activity: string; routes: readonly ProxyRoute[]; counts: Map<string, Outcomes> }
     | undefined;
-  /** Both are read again after a failure. */
+  /** The process' tables. They and the certificates are read again after a failure. */
   #tables: Tables | undefined;
   #certificates: LoadedCertificates | undefined;
   /** The indexes of services without a route. */
   #removed: readonly number[] = [];
-  /** By `backend/server`. */
+  /** The servers whose tasks the view does not have, by `backend/server`. */
   #gone = new Map<string, { readonly since: number; readonly isReset: boolean }>();
   #isRetired = false;
   #isStalled = false;
 
-  /** Undefined if the process has ended. */
+  /** Connects to a running process. Undefined if it has ended. */
   static async connect(number: number, init: ProcessInit): Promise<HAProxyProcess | undefined> {
     const onFrozen = () => killProcess(init.directory, number);
     const api = await RuntimeAPI.open(socketOf(init.directory, number), { ...init, onFrozen });
@@ -92,7 +92,7 @@ export class HAProxyProcess {
     return this.#api.isOpen;
   }
 
-  /** A retired process accepts no connection. It serves those that it has, and gets all changes. */
+  /** Whether the process is retired. It then accepts no connection, serves those that it has, and gets all changes. */
   get isRetired(): boolean {
     return this.#isRetired;
   }
@@ -167,7 +167,7 @@ export class HAProxyProcess {
     return left.size > 0;
   }
 
-  /** Resolves with whether the server had requests or connections. */
+  /** Closes a server's idle connections. Resolves with whether it had requests or connections. */
   async #closeIdle(path: string, row: Row): Promise<boolean> {
     const idle = Number(row("idle_conn_cur")) + Number(row("safe_conn_cur"));
     if (idle > 0) {
@@ -234,8 +234,8 @@ export class HAProxyProcess {
   }
 
   /**
-   * Unlike a soft stop, this keeps the runtime API. HTTP/2 clients get GOAWAY, others `Connection: close`. `passedOn`
-   * are the ports that its successor shares.
+   * Lets the process accept no more connections. Unlike a soft stop, this keeps the runtime API. HTTP/2 clients get
+   * GOAWAY, others `Connection: close`. `passedOn` are the ports that its successor shares.
    */
   async retire(passedOn: ProxyPorts): Promise<void> {
     if (this.#isRetired) return;
@@ -255,7 +255,7 @@ export class HAProxyProcess {
     return (await readInfo(this.#api)).get("CurrConns") === "0";
   }
 
-  /** Leaves the process running. */
+  /** Closes the connection to the process, which keeps running. */
   disconnect(): void {
     this.#api.close();
   }

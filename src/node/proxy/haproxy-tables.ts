@@ -1,7 +1,7 @@
 /** The maps and backends that HAProxy's rules and the daemon share. Each route has an index. */
 import { join } from "node:path";
 
-/** In the order in which new entries are added: no entry refers to one of a later map. */
+/** The maps, in the order in which new entries are added: no entry refers to one of a later map. */
 export const MAPS = [
   /** The host's networks at which connections are accepted. */
   "addresses",
@@ -60,7 +60,10 @@ export const FLAGS = {
 /** The flags with which a route refuses some requests. */
 export const LIMITING_FLAGS = [FLAGS.allow, FLAGS.bound, FLAGS.paths] as const;
 
-/** Each route has one backend of each kind. The index follows the letter. A running process cannot change these settings. */
+/**
+ * The kinds of backends. Each route has one of each kind. The index follows the letter. A running process cannot change
+ * these settings.
+ */
 export const BACKENDS = {
   h: { compresses: false, repeats: false },
   /** For gRPC. */

@@ -46,7 +46,7 @@ function linesOf(headers: readonly Header[]): string {
   return headers.map(({ name, value }) => `\n${name.toLowerCase()} ${value}`).join("");
 }
 
-/** `auth` comes before the request changes, and its answers get HSTS too. */
+/** The rules that apply the options. `auth` comes before the request changes, and its answers get HSTS too. */
 export function optionRules(directory: string, auth: string): string {
   const field = (name: Field) => `var(txn.options),field(${FIELDS.indexOf(name) + 1},|),b64dec`;
   const given = (name: Field) => `{ ${field(name)} -m len gt 0 }`;

@@ -18,11 +18,14 @@ export interface ProxyView {
   readonly boundTo?: readonly string[];
   /** The node's address in the ingress network. Connections to tasks come from it. */
   readonly source?: string;
-  /** If two have the same host and path, the first gets the requests. */
+  /** The routes. If two have the same host and path, the first gets the requests. */
   readonly routes: readonly ProxyRoute[];
-  /** Absent until a manager has sent them. The proxy then keeps the certificates and the thumbprint that it has. */
+  /**
+   * The certificates. Absent until a manager has sent them. The proxy then keeps the certificates and the thumbprint that
+   * it has.
+   */
   readonly tls?: ProxyTLS;
-  /** Absent until a manager has sent them. */
+  /** The users of protected routes. Absent until a manager has sent them. */
   readonly userLists?: UserLists;
   readonly settings?: ProxySettings;
 }
@@ -34,7 +37,7 @@ export interface ProxyPorts {
 
 export interface ProxyTLS {
   readonly certificates: readonly ProxyCertificate[];
-  /** Of the ACME account's key (RFC 7638). With it the proxy answers HTTP-01 for routes with `tls: "auto"`. */
+  /** The thumbprint of the ACME account's key (RFC 7638). With it the proxy answers HTTP-01 for routes with `tls: "auto"`. */
   readonly thumbprint?: string;
 }
 
@@ -47,10 +50,13 @@ export interface ProxyCertificate {
 
 export interface ProxyRoute extends Pick<HttpRoute, "name" | "isDefault" | "options"> {
   readonly serviceID: string;
-  /** As in `HttpRoute`. An exact name comes before a wildcard, then a longer path before a shorter one. */
+  /** The host names, as in `HttpRoute`. An exact name comes before a wildcard, then a longer path before a shorter one. */
   readonly hosts: readonly string[];
   readonly path?: string;
-  /** Unless it is "off", HTTP is redirected to HTTPS for each host that has a certificate. */
+  /**
+   * The source of the route's certificates. Unless it is "off", HTTP is redirected to HTTPS for each host that has a
+   * certificate.
+   */
   readonly tls: "auto" | "off" | "secret";
   /** Addresses or networks of the clients that may send requests. All when absent. */
   readonly allow?: readonly string[];
@@ -72,19 +78,25 @@ export function routeID({ serviceID, name }: ProxyRoute): string {
 }
 
 export interface ProxyServer {
-  /** IPv4. */
+  /** The task's IPv4 address. */
   readonly address: string;
   readonly port: number;
   readonly scheme?: "https";
-  /** The proxy closes its connections to a draining server when their requests have ended. */
+  /**
+   * Whether the server gets new requests. The proxy closes its connections to a draining server when their requests have
+   * ended.
+   */
   readonly state: "live" | "draining";
-  /** Relative to the route's other live servers. With 0 it gets only the clients of its slot. */
+  /** The server's weight, relative to the route's other live servers. With 0 it gets only the clients of its slot. */
   readonly share: number;
-  /** Only for sticky services. A cookie keeps each client with the live server of one slot, on every node. */
+  /** The task's slot, only for sticky services. A cookie keeps each client with the live server of one slot, on every node. */
   readonly slot?: number | string;
-  /** Its clients stay with it, although an older task has the same slot. */
+  /** The task is a canary. Its clients stay with it, although an older task has the same slot. */
   readonly canary?: true;
-  /** One server of each version has it while there are several. After a 404 they get the request, even if they drain. */
+  /**
+   * The server gets a request again after a 404, even if it drains. One server of each version has this while there are
+   * several.
+   */
   readonly takesRepeats?: true;
 }
 
@@ -94,17 +106,17 @@ export interface HttpProxy {
    * The proxy then keeps the view by itself, for example after a crash of HAProxy.
    */
   apply(view: ProxyView): Promise<void>;
-  /** The same array until the problems change. */
+  /** The proxy's problems. It is the same array until they change. */
   readonly problems: readonly ProxyProblem[];
   /** Calls the listener when `problems` has changed. Returns a function that ends this. */
   onProblems(listener: () => void): () => void;
-  /** By service ID. */
+  /** The counts of requests, by service ID. */
   counts(): Promise<ReadonlyMap<string, RouteCounts>>;
   /** Judges the requests since the earlier calls. */
   failingRoutes(): Promise<readonly FailingRoute[]>;
   /** Replaces a process that has accepted none of its waiting clients since the last call, or whose files a package has replaced. */
   checkProcess(): Promise<void>;
-  /** Leaves HAProxy running for the next daemon. */
+  /** Stops following the view, and leaves HAProxy running for the next daemon. */
   stop(): Promise<void>;
   /** Stops, ends HAProxy and removes its files. */
   remove(): Promise<void>;

@@ -7,7 +7,7 @@
 import { BACKENDS, type BackendKind, FLAGS, has, mapFile } from "./haproxy-tables.ts";
 import type { ProxyRoute } from "./proxy.ts";
 
-/** A request draws one of these points, and each task has a range of them. */
+/** The number of points. A request draws one of them, and each task has a range of them. */
 const POINTS = 1_000_000;
 
 /** Whether the route's 404s are repeated. */

@@ -31,7 +31,10 @@ export const NODE_INDEX_MAX = 2 ** NODE_INDEX_BITS - 1;
 /** A member of the mesh. The MAC address of its VXLAN device is 02:42 and the four bytes of its overlay address. */
 export interface MeshNode {
   readonly nodeID: string;
-  /** From 1 to NODE_INDEX_MAX. It is the conntrack zone of the node's packets and part of the mark of replies to it. */
+  /**
+   * The node's number, from 1 to NODE_INDEX_MAX. It is the conntrack zone of the node's packets and part of the mark of
+   * replies to it.
+   */
   readonly index: number;
   /** The node's address on the underlay. */
   readonly underlayAddress: string;
@@ -126,13 +129,13 @@ export interface MeshService {
   readonly aliases?: readonly string[];
   /** The service's stack, in an overlay network. For that stack's tasks, its names hide those of other services. */
   readonly stack?: string;
-  /** In an overlay network, without prefix length, IPv4 first. Absent with the endpoint mode dnsrr. */
+  /** The virtual IPs in an overlay network, without prefix length, IPv4 first. Absent with the endpoint mode dnsrr. */
   readonly virtualIPs?: readonly string[];
   /** A task was ended from outside and its successor starts at once. While no task serves, new connections wait. */
   readonly interrupted?: true;
-  /** The node sets it while no task serves and the next one is starting. Clients get no answer until it serves. */
+  /** No task serves, and the next one is starting. Clients get no answer until it serves. The node sets this. */
   readonly awaited?: true;
-  /** Absent if all live endpoints get equal shares. */
+  /** How the nodes choose an endpoint. Absent if all live endpoints get equal shares. */
   readonly balance?: MeshBalance;
 }
 
@@ -148,7 +151,7 @@ export interface MeshBalance extends BalanceLabels {
 export interface MeshEndpoint {
   /** The task's ID. For a user's own container, that of the attachment. */
   readonly taskID: string;
-  /** IPv4, without prefix length. The MAC address is 02:42 and the four bytes of this address. */
+  /** The IPv4 address, without prefix length. The MAC address is 02:42 and the four bytes of this address. */
   readonly address: string;
   /** IPv6 addresses in an overlay network. In the ingress network, `ipv6Of` derives the address. */
   readonly addresses6?: readonly string[];
@@ -165,7 +168,7 @@ export interface MeshEndpoint {
    * service has no ready task and is not awaited, because peers may become healthy only after they have met.
    */
   readonly early?: true;
-  /** In an overlay network: as `web.1.x7c…`, or the name of a user's container. */
+  /** The name in an overlay network, as `web.1.x7c…`, or that of a user's container. */
   readonly taskName?: string;
   /** Further DNS names of this endpoint alone, such as its hostname. */
   readonly aliases?: readonly string[];
@@ -182,9 +185,12 @@ export interface MeshEndpoint {
   /** For a task of an earlier spec: its `RouteTargets`. Both are absent if they are the service's. */
   readonly httpPort?: number;
   readonly httpTargets?: readonly RouteTarget[];
-  /** In the ingress network, while a service with a route has tasks of several versions. 1 is the oldest. */
+  /**
+   * The task's version, where 1 is the oldest. It is set in the ingress network, while a service with a route has tasks of
+   * several versions.
+   */
   readonly version?: number;
-  /** The node sets it for a draining endpoint that may be dead. Half-open connections are moved to another one. */
+  /** The endpoint drains, and may be dead. The node sets this. Half-open connections are moved to another one. */
   readonly silent?: true;
   /**
    * The endpoint would be live, but it is paused or its node may have failed. Managers send it as draining. The node makes it live while
@@ -336,7 +342,7 @@ export function keyOfSharer(port: {
   return sharerKey(port.protocol, port.publishedPort, port.sharer);
 }
 
-/** From "udp/53#2" to "udp/53". */
+/** The port's own key, as "udp/53" for "udp/53#2". */
 export function withoutSharer(key: string): string {
   const end = key.indexOf("#");
   return end === -1 ? key : key.slice(0, end);

@@ -109,7 +109,7 @@ export interface RefusedStatus {
   readonly reason: string;
 }
 
-/** A node spreads more statuses over several reports. A larger report ends its session. */
+/** The number of statuses in one report. A node spreads more over several, and a larger report ends its session. */
 export const STATUSES_PER_REPORT_MAX = 1_000;
 
 /** A request for log lines of these tasks. */
@@ -144,7 +144,7 @@ export interface TaskLogMessage {
 
 export interface TaskUsage {
   readonly taskID: string;
-  /** 1,000,000,000 is one core. */
+  /** The CPU load, where 1,000,000,000 is one core. */
   readonly nanoCPUs: number;
   readonly memoryBytes: number;
   /** The CPU time since the task's start, at a time of its daemon's monotonic clock. */
@@ -166,7 +166,7 @@ export type NodeUsage = MeasuredUsage | "silent";
 export interface TaskAccess {
   /** Opens a connection for one relay to the leader at this address. */
   connect(addr: string): Promise<Duplex>;
-  /** Undefined unless the task is assigned to this node and has a container. */
+  /** The ID of the task's container. Undefined unless the task is assigned to this node and has one. */
   containerOf(taskID: string): string | undefined;
   /** Answers the HTTP requests on a connection that may reach only this container. */
   serve(connection: Duplex, containerID: string): void;
@@ -188,17 +188,20 @@ export interface NamedVolume {
 /** A node's named volumes, as managers may reach them. */
 export interface VolumeAccess {
   namedVolumes(): Promise<readonly NamedVolume[]>;
-  /** Also removes the ended tasks' containers that have it. Throws if any other container has it. Succeeds if it is gone. */
+  /**
+   * Deletes the volume, and the ended tasks' containers that have it. Throws if any other container has it. Succeeds if it
+   * is gone.
+   */
   deleteVolume(name: string): Promise<void>;
 }
 
 /** The data that nodes need to encrypt the traffic between them. */
 export interface TunnelKeys {
-  /** All nodes make a key of this generation. 0 without encrypted networks. */
+  /** The generation of which all nodes make a key. 0 without encrypted networks. */
   readonly generation: number;
   /** The port for tunnel packets. */
   readonly port: number;
-  /** By node ID, this node included. */
+  /** The nodes' keys by node ID, this node's included. */
   readonly nodes: ReadonlyMap<string, KeyedNode>;
 }
 
@@ -222,7 +225,7 @@ export interface SessionHandler {
   onInspect(question: KernelQuestion): Promise<KernelMesh>;
   /** The path of a packet through this node. */
   onTrace(packet: TraceQuestion): Promise<HostTrace>;
-  /** For the beginning of a session. */
+  /** The tasks that write to this node's volumes, for the beginning of a session. */
   volumeWriters?(): readonly VolumeWriter[];
   /** The cluster no longer knows this node. */
   onRemoved(reason: string): void;
@@ -245,11 +248,11 @@ export interface SessionReporter {
 
 /** A user's own container that joins one of the cluster's networks. */
 export interface AttachmentRequest {
-  /** Name, ID or the beginning of an ID. */
+  /** The network's name, ID or the beginning of an ID. */
   readonly network: string;
   readonly containerName: string;
   readonly aliases: readonly string[];
-  /** IPv4. Any free address when absent. */
+  /** The wanted IPv4 address. Any free address when absent. */
   readonly address?: string;
 }
 
@@ -258,15 +261,15 @@ export interface AssignedAttachment {
   readonly attachmentID: string;
   readonly networkID: string;
   readonly networkName: string;
-  /** Without prefix length, IPv4 first. */
+  /** The container's addresses without prefix length, IPv4 first. */
   readonly addresses: readonly string[];
-  /** Set for a network that each node makes by itself. Its Engine assigns the address. */
+  /** The network, if each node makes it by itself. Its Engine assigns the address. */
   readonly localNetwork?: LocalNetwork;
 }
 
 /** Asks the managers for attachments. */
 export interface AttachmentClient {
-  /** Resolves when this node knows the network as well. Rejects with the managers' refusal. */
+  /** Reserves an address. Resolves when this node knows the network as well. Rejects with the managers' refusal. */
   attach(request: AttachmentRequest): Promise<AssignedAttachment>;
   /** Gives attachments back. Callers repeat this while the mesh lists them, since a session may lose it. */
   detach(attachmentIDs: readonly string[]): void;

@@ -3,7 +3,7 @@ import { ConflictError, NotImplementedError } from "../../base/errors.ts";
 
 const PREVIOUS = "0.9.0";
 
-/** `version` is that of a node, a manager or a keeper. An empty one counts as old. */
+/** Whether the version of a node, a manager or a keeper is too old. An empty one counts as old. */
 export function isOldRelease(version: string): boolean {
   const rank = (text: string) => {
     const [major = 0, minor = 0] = text.split(".").map(Number);

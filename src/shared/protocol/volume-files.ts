@@ -7,14 +7,14 @@ import { SystemError } from "../../base/errors.ts";
 
 /** The longest pause of a service without the label `weft.snapshot=pause`. */
 export const PAUSE_MS_MAX = 10_000;
-/** A longer first line is an error. */
+/** The length of the first line. A longer one is an error. */
 const LINE_BYTES_MAX = 1024 * 1024;
 
 const names = v.pipe(v.array(v.string()), v.readonly());
 const texts = v.record(v.string(), v.string());
 const count = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 
-/** A volume's name is a path for a bind mount's source. */
+/** A request. A volume's name is a path for a bind mount's source. */
 export const filesRequest = v.variant("kind", [
   /** The answer has the sizes. */
   v.object({ kind: v.literal("measure"), volumes: names }),

@@ -7,7 +7,7 @@ import type {
 import type { UIState } from "../ui-state.ts";
 import { inOrder } from "./format.ts";
 
-/** The worst first. */
+/** The tones, the worst first. */
 const TONES = ["failing", "warning", "unknown", "changing", "good", "done", "idle"] as const;
 export type Tone = (typeof TONES)[number];
 

@@ -9,7 +9,7 @@ import { nodeWord, wordsOf } from "./service-list.ts";
 export interface MappedNode {
   readonly node: OverviewNode;
   readonly tone: Tone;
-  /** The worst first. */
+  /** The node's tasks, the worst first. */
   readonly tasks: readonly MappedTask[];
 }
 

@@ -7,9 +7,9 @@ import { linkTo } from "./route.ts";
 import { useShortened } from "./shortened.tsx";
 import { ToneMark } from "./tone-mark.tsx";
 
-/** Further nodes are behind a button, so that the services stay in view. */
+/** The number of nodes on the map. Further nodes are behind a button, so that the services stay in view. */
 const NODES_SHOWN = 6;
-/** Further tasks of a node are counted. */
+/** The number of marks on a node's card. Further tasks are counted. */
 const TASKS_SHOWN = 36;
 
 export interface NodeMapProps {

@@ -8,7 +8,7 @@ import { marksOfService } from "./looks.ts";
 import { FactList } from "./panel.tsx";
 import { TrafficChart } from "./traffic-chart.tsx";
 
-/** The figures are those of the steps that began within this time. */
+/** The time over which statuses and latencies are summed. */
 const RECENT_MS = 60_000;
 
 export interface RequestChartsProps {

@@ -12,7 +12,7 @@ import { hasEnded, taskName } from "./looks.ts";
 import { hasProblem } from "./problems.ts";
 
 export interface StackGroup {
-  /** Empty for the services without a stack. */
+  /** The stack's name. Empty for the services without a stack. */
   readonly stack: string;
   readonly services: readonly OverviewService[];
 }

@@ -25,7 +25,7 @@ import { choose, linkTo } from "./route.ts";
 import { isUpdating, rateOf, type StackGroup, seriesOf } from "./service-list.ts";
 import { ToneMark } from "./tone-mark.tsx";
 
-/** Further host names of a service are counted. Its panel has them. */
+/** The number of host names in a service's row. Further ones are counted. Its panel has them. */
 const ROUTES_LISTED = 2;
 
 /** Each head with the class of its column. Narrow tables leave some columns out. */
@@ -146,7 +146,7 @@ interface ServiceRowProps {
   readonly sparkline: string;
 }
 
-/** A row gets its figures as text, so it is drawn again only when it looks different. */
+/** One service's row. It gets its figures as text, so it is drawn again only when it looks different. */
 const ServiceRow = memo(function ServiceRow(props: ServiceRowProps) {
   const { service, isChosen, cpu, memory, rate, sparkline } = props;
   const { ID, Name, Condition, Summary, Causes, Restarts, Image } = service;

@@ -54,7 +54,7 @@ export function TopBar({ state, health, choice }: TopBarProps) {
   );
 }
 
-/** The tab's title and icon show the health while the page is in the background. */
+/** Shows the health in the tab's title and icon, for a page in the background. */
 function showInTab({ text }: Health): void {
   document.title = `${text} · Weft`;
   const { color } = getComputedStyle(document.querySelector(".top .pill") ?? document.body);

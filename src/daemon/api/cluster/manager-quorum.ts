@@ -52,7 +52,7 @@ function countManagers(snapshot: Snapshot): ManagerCounts {
   return { reachable: managers.filter(isReachable).length, all: managers.length };
 }
 
-/** Nodes without a status do not count: they have not joined the managers yet, or never did. */
+/** The nodes that are managers. Nodes without a status do not count: they have not joined the managers yet, or never did. */
 function managersIn(snapshot: Snapshot): readonly Node[] {
   return snapshot
     .list("node")

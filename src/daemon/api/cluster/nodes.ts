@@ -77,7 +77,7 @@ export async function deleteNode(call: ApiCall): Promise<Answer> {
   return { status: 200 };
 }
 
-/** Returns the node as it was. */
+/** Writes a node's new spec, and returns the node as it was. */
 function updateNode(tx: Transaction, reference: string, version: number, spec: NodeSpec): Node {
   const node = findNode(tx, reference);
   checkSequence(node, version);

@@ -32,7 +32,7 @@ import { initAnswer } from "./init-answer.ts";
 import { leaveWarning } from "./manager-quorum.ts";
 import { unappliedSettings } from "./swarm-warnings.ts";
 
-/** A smaller network has no room for a task beside its gateway. */
+/** The longest prefix of a subnet. A smaller network has no room for a task beside its gateway. */
 const SUBNET_SIZE_MAX = 29;
 const DATA_PATH_PORTS = [1_024, 49_151] as const;
 const NANOSECONDS_PER_HOUR = 3_600_000_000_000;
@@ -190,7 +190,7 @@ function requireCluster(snapshot: Snapshot): Cluster {
   return cluster;
 }
 
-/** `prefix` precedes the errors of Docker's managers. */
+/** Checks the cluster's settings. `prefix` precedes the errors of Docker's managers. */
 function validateClusterSpec(spec: ClusterSpec, prefix = ""): void {
   if (spec.name !== "default") throw wrongName();
   const refusal = (description: string) =>

@@ -4,7 +4,7 @@
  */
 import { isRecord, recordOf } from "../../../base/data/decode.ts";
 
-/** `true` allows a string, number or flag. The shape of a list is that of its items. */
+/** The allowed fields of a JSON value. `true` allows a string, number or flag. The shape of a list is that of its items. */
 export type Shape = true | "labels" | { readonly [field: string]: Shape };
 
 const PORT = values("Name", "Protocol", "TargetPort", "PublishedPort", "PublishMode");
@@ -53,7 +53,7 @@ export const NETWORK: Shape = {
   Labels: "labels",
 };
 
-/** Weft's own labels are hidden, because a route's headers can hold tokens. */
+/** Whether the socket shows the label. Weft's own labels are hidden, because a route's headers can hold tokens. */
 export function isShownLabel(key: string): boolean {
   return !/^\W*weft\b/i.test(key);
 }

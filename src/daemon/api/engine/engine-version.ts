@@ -6,24 +6,24 @@ import { decodeVersions } from "../../../shared/docker/engine-objects.ts";
 import type { EngineProxy } from "./engine-proxy.ts";
 
 /**
- * The version is read again after this time, because the Engine may have been upgraded. After an error it is read
+ * The time after which the version is read again, because the Engine may have been upgraded. After an error it is read
  * sooner.
  */
 const VERSION_TTL_MS = 30_000;
 const RETRY_MS = 2_000;
 
 /**
- * After this time, the cluster's paths answer without a check of the client's version. A ping waits for the Engine a
- * second time (ping.ts), and Docker's CLI allows two seconds for both.
+ * The time for which a request waits for the version. After it, the cluster's paths answer without a check of the client's
+ * version. A ping waits for the Engine a second time (ping.ts), and Docker's CLI allows two seconds for both.
  */
 const PATIENCE_MS = 500;
 
-/** The request itself may take longer, because a busy Engine needs seconds. */
+/** The time for the Engine's answer. It is longer, because a busy Engine needs seconds. */
 const ANSWER_MS_MAX = 30_000;
 
 /**
- * Advertised while the Engine's version is unknown. Without a version Docker's CLI assumes 1.24, which lacks `secret ls` and
- * more, and CLI 29 refuses to work. All current clients speak this one.
+ * The version that is advertised while the Engine's version is unknown. Without a version Docker's CLI assumes 1.24, which
+ * lacks `secret ls` and more, and CLI 29 refuses to work. All current clients speak this one.
  */
 export const COMMON_API_VERSION = "1.44";
 

@@ -126,8 +126,9 @@ export async function connectNetwork(call: ApiCall): Promise<Answer> {
 }
 
 /**
- * A container that does not run may be connected to one of its networks again, with other settings. Without a
- * disconnect before that, the Engine would answer with success and keep the old ones.
+ * Disconnects a container, so that it can get other settings. A container that does not run may be connected to one of its
+ * networks again, with other settings. Without a disconnect before that, the Engine would answer with success and keep the
+ * old ones.
  */
 async function dropSettings(call: ApiCall, network: string, Container: string): Promise<void> {
   const path = `/networks/${encodeURIComponent(network)}/disconnect`;
@@ -139,7 +140,10 @@ async function dropSettings(call: ApiCall, network: string, Container: string): 
   );
 }
 
-/** The Engine looks for the network of a container that does not run only at its start. */
+/**
+ * Connects a container to a network that nobody has. For a container that does not run, the Engine looks for it only at
+ * the start.
+ */
 async function connectUnknown(
   call: ApiCall,
   body: Buffer,
@@ -163,7 +167,7 @@ function unknownNetwork(network: string): NotFoundError {
   );
 }
 
-/** Uses the placeholder's name. The address is released when the container has left. */
+/** Disconnects a container, by the placeholder's name. The address is released when the container has left. */
 export async function disconnectNetwork(call: ApiCall): Promise<Answer> {
   const body = await bodyOf(call);
   const network = param(call, "id");
@@ -179,8 +183,9 @@ export async function disconnectNetwork(call: ApiCall): Promise<Answer> {
 }
 
 /**
- * Undefined for a network that the managers do not know; the Engine then reports the error. The container's hostname
- * is one of its names in the network, because programs announce themselves by it.
+ * Reserves the container's address in a network. Undefined for a network that the managers do not know; the Engine then
+ * reports the error. The container's hostname is one of its names in the network, because programs announce themselves by
+ * it.
  */
 async function attach(
   call: ApiCall,
@@ -218,7 +223,10 @@ function attachmentsOf({ context }: ApiCall) {
   return member.agent.attachments;
 }
 
-/** Nodes report a removed container with a delay, so a conflict over its address is retried for some time. */
+/**
+ * Asks for an attachment. Nodes report a removed container with a delay, so a conflict over its address is retried for
+ * some time.
+ */
 async function insist(
   call: ApiCall,
   request: AttachmentRequest,

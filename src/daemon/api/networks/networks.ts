@@ -86,7 +86,7 @@ export async function listNetworks(call: ApiCall): Promise<Answer> {
   };
 }
 
-/** Answers for networks of the cluster. The Engine answers for all others. */
+/** Describes a network of the cluster. The Engine answers for all others. */
 export async function inspectNetwork(call: ApiCall): Promise<Answer> {
   const scope = call.query.get("scope") ?? "";
   const network = scope === "local" ? undefined : await clusterNetwork(call);
@@ -275,7 +275,10 @@ export async function postNetwork(call: ApiCall): Promise<Answer> {
   };
 }
 
-/** Docker gives a network of a plugin with global scope to the swarm, or refuses it. Here it belongs to the Engine. */
+/**
+ * Creates a network with a plugin's driver. Docker gives a network of a plugin with global scope to the swarm, or refuses
+ * it. Here it belongs to the Engine.
+ */
 async function createWithPlugin(
   call: ApiCall,
   request: NetworkCreateRequest,
@@ -305,7 +308,7 @@ function logged(
   return warning;
 }
 
-/** Returns the new network's ID. */
+/** Stores a new network, and returns its ID. */
 export function addNetwork(
   tx: Transaction,
   manager: ReturnType<typeof requireManager>,

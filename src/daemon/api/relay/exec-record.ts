@@ -5,7 +5,7 @@ import { peerOf } from "../../../kernel/system/peer-credentials.ts";
 import { required, struct, texts } from "../../../shared/cluster/objects/schema.ts";
 import { decodeText } from "../wire/parse-json.ts";
 
-/** A longer name of a program is cut. */
+/** The length at which a program's name is cut. */
 const PROGRAM_LENGTH_MAX = 256;
 
 const execRequest = struct("types.ExecConfig", { command: required("Cmd", texts, []) });

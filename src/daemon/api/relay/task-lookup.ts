@@ -60,7 +60,7 @@ function byID(snapshot: Snapshot, reference: string): Named | undefined {
   return { kind: task.id.startsWith(reference) ? "task" : "container", task };
 }
 
-/** In a crash loop the next task has not started yet, and the last one has the log. */
+/** Ranks the tasks of a slot for its name. In a crash loop the next task has not started yet, and the last one has the log. */
 function rankInSlot({ status, desiredState }: Task): number {
   if (status.state === "running" && desiredState === "running") return 0;
   if (status.state === "starting" && desiredState === "running") return 1;

@@ -26,9 +26,9 @@ import { isStream, type Operation, operationOf, urlOf } from "./operations.ts";
 import { askOver, forwardOver, spliceOver, type TaskAnswer } from "./task-client.ts";
 import { lookUp, type Named, readyTasks } from "./task-lookup.ts";
 
-/** Broken execs that are remembered. Beyond this the oldest is forgotten. */
+/** The number of broken execs that are remembered. Beyond this the oldest is forgotten. */
 const BROKEN_MAX = 10_000;
-/** After this time without the container's description, `docker inspect` shows the service or the task alone. */
+/** The time for the container's description. After it, `docker inspect` shows the service or the task alone. */
 const INSPECT_MS_MAX = 5_000;
 
 /** The characters of a node's ID and of a daemon's run in an exec's ID. */
@@ -47,7 +47,7 @@ export class TaskRelay {
   readonly #chosen = new Map<string, string>();
   /** The errors of execs and one-off tasks whose stream broke, by ID. The Engine would report an exit code of 0. */
   readonly #broken = new Map<string, Error>();
-  /** Differs after a restart of the daemon, which cuts all execs and forgets `#broken`. */
+  /** The mark of this daemon's run. It differs after a restart of the daemon, which cuts all execs and forgets `#broken`. */
   readonly #run = newID().slice(0, MARK_LENGTH);
   /** The clients of running execs. */
   readonly #upgraded = new Set<Duplex>();
@@ -56,7 +56,7 @@ export class TaskRelay {
     this.#context = context;
   }
 
-  /** Resolves with false if the request is not for a task. Never rejects. */
+  /** Answers a request for a task's container. Resolves with false if the request is not for a task. Never rejects. */
   async answer(request: IncomingMessage, response: ServerResponse): Promise<boolean> {
     const operation = operationOf(request);
     const snapshot = this.#context.backend.manager()?.store.view();
@@ -185,7 +185,10 @@ export class TaskRelay {
     return task;
   }
 
-  /** The exec's ID gets the task's ID in front, so that each manager finds its node. It ends with this daemon's marks. */
+  /**
+   * Creates an exec in a task. Its ID gets the task's ID in front, so that each manager finds its node. It ends with this
+   * daemon's marks.
+   */
   async #createExec({ request, response, operation, snapshot }: Exchange, task: Task) {
     const client = clientOf(clientSocketOf(request));
     const body = await readBody(request, response);
@@ -203,9 +206,9 @@ export class TaskRelay {
   }
 
   /**
-   * `docker exec web` and `docker inspect web` both begin with this request, and the second prints its answer. So the
-   * answer has the fields of the container and those of the service or task. After a 404, `docker inspect` goes on to
-   * the other kinds of objects.
+   * Describes a service or task that a client has named as a container. `docker exec web` and `docker inspect web` both
+   * begin with this request, and the second prints its answer. So the answer has the fields of the container and those of
+   * the service or task. After a 404, `docker inspect` goes on to the other kinds of objects.
    */
   async #inspectObject({ response, operation, snapshot }: Exchange, named: Named): Promise<void> {
     const { backend, engine, clock } = this.#context;
@@ -234,19 +237,22 @@ export class TaskRelay {
   }
 }
 
-/** Undefined unless the client has named a task of `weft run` by its ID. */
+/** The target of a request for a task of `weft run`. Undefined unless the client has named such a task by its ID. */
 function oneOffIn(snapshot: Snapshot, operation: Operation) {
   const task = snapshot.get("task", operation.id);
   return task?.oneOff && { taskID: task.id, url: urlOf(operation) };
 }
 
-/** Undefined for an exec of the local Engine, whose ID has no dot. */
+/** The target of a request for a relayed exec. Undefined for an exec of the local Engine, whose ID has no dot. */
 function relayedExec(operation: Operation) {
   const [taskID = "", id, manager, run] = operation.id.split(".");
   return id === undefined ? undefined : { taskID, manager, run, url: urlOf({ ...operation, id }) };
 }
 
-/** A template of the CLI fails for a field that the JSON lacks, so the usual optional ones get their zero values. */
+/**
+ * The fields of the service or task. The usual optional ones get their zero values, because a CLI's template fails without
+ * them.
+ */
 function fieldsOf(snapshot: Snapshot, named: Named, nowMs: number): object {
   if (named.kind === "service") {
     const service = recordOf(encodeService(withDefaults(named.service), snapshot));
@@ -256,7 +262,10 @@ function fieldsOf(snapshot: Snapshot, named: Named, nowMs: number): object {
   return { Slot: 0, ...task, Status: { Err: "", ...recordOf(task["Status"]) } };
 }
 
-/** Joins the texts, because JavaScript would round 64-bit numbers. Go reads `Id` and `ID` as one field, and keeps the last. */
+/**
+ * Adds fields to a container's JSON. It joins the texts, because JavaScript would round 64-bit numbers. Go reads `Id` and
+ * `ID` as one field, and keeps the last.
+ */
 function withFields(container: Buffer, fields: object): Buffer {
   const open = container.subarray(0, container.lastIndexOf("}"));
   return Buffer.concat([open, Buffer.from(`,${JSON.stringify(fields).slice(1)}\n`)]);

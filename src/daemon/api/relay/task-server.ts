@@ -50,7 +50,7 @@ export class TaskServer {
       .emit("connection", connection);
   }
 
-  /** Without an error, the client of an exec would take its output for complete. */
+  /** Ends the running execs with an error. Without one, a client would take its output for complete. */
   stop(): void {
     const error = new UnavailableError("the daemon on the task's node has stopped");
     for (const connection of this.#connections) connection.destroy(error);

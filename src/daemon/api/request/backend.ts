@@ -69,7 +69,7 @@ export interface LocalNodeStatus {
 }
 
 export interface LocalAddress {
-  /** Empty outside a cluster. */
+  /** The node's address. Empty outside a cluster. */
   readonly nodeAddr: string;
   /** The cause and the fix if a change of addresses keeps an active node from working. Otherwise empty. */
   readonly problem: string;
@@ -87,7 +87,7 @@ export interface InitRequest {
   /** The ID of a Swarm whose services are copied. A new one when absent. */
   readonly clusterID?: string;
   readonly availability: NodeAvailability;
-  /** The same as in the spec. Clients set either. */
+  /** Whether the managers lock their keys. The spec has the same setting, and clients set either. */
   readonly autoLockManagers?: boolean;
   readonly spec: ClusterSpec;
 }
@@ -101,7 +101,7 @@ export interface JoinRequest {
   readonly availability: NodeAvailability;
 }
 
-/** Each address is empty if it stays as it is. */
+/** The new addresses of `weft reconnect`. Each address is empty if it stays as it is. */
 export interface ReconnectRequest {
   /** The address of one manager, with or without a port. */
   readonly manager: string;
@@ -113,13 +113,13 @@ export interface ReconnectRequest {
 
 /** The parts of the node that only a manager has. */
 export interface ManagerBackend {
-  /** On a manager that does not lead, `update` rejects with NotLeaderError. */
+  /** The cluster's state. On a manager that does not lead, `update` rejects with NotLeaderError. */
   readonly store: Store;
-  /** False on a manager that does not lead. */
+  /** Whether this manager may write to the store. False on a manager that does not lead. */
   readonly mayWrite: boolean;
   /** Throws NotLeaderError on a manager that does not lead: it has no sessions with nodes. */
   requireLeadership(): void;
-  /** Aborted when this manager's present leadership ends. An answer that stays open has to end then. */
+  /** A signal that is aborted when this manager's present leadership ends. An answer that stays open has to end then. */
   leadership(): AbortSignal;
   rotateJoinToken(role: NodeRole): Promise<void>;
   /**
@@ -127,7 +127,7 @@ export interface ManagerBackend {
    * with autolock.
    */
   applyAutolock(rotatesKey: boolean): Promise<void>;
-  /** As "SWMKEY-1-…"; empty without autolock. */
+  /** The unlock key, as "SWMKEY-1-…"; empty without autolock. */
   readonly unlockKey: string;
   /** Computes the rotation that a change of the root starts, and passes it to `write`. Changes run one at a time. */
   changeRoot(asked: RootChange, write: (plan: RotationPlan) => Promise<void>): Promise<void>;
@@ -180,7 +180,7 @@ export interface LeaderRequest {
 export interface BackupRequest {
   /** Whether a manager that cannot reach most of the others sends what it has. */
   readonly allowsOutdated: boolean;
-  /** The archive ends with an error if it is not complete. */
+  /** Sends the backup. The archive ends with an error if it is not complete. */
   readonly send: (archive: AsyncIterable<Uint8Array>, isCurrent: boolean) => Promise<void>;
 }
 
@@ -235,7 +235,7 @@ export interface MemberBackend {
     readonly attachments: AttachmentsBackend;
     readonly encryptor: { report(): Promise<EncryptionReport> };
     readonly worker: { noteRefusal(pid: number): void };
-    /** `ownKernel` is undefined until this node has a mesh. */
+    /** The questions to this node's kernel. `ownKernel` is undefined until this node has a mesh. */
     readonly queries: { ownKernel(): OwnKernel | undefined };
   };
   readonly floating: FloatingAccess;
@@ -262,7 +262,7 @@ export interface NodeBackend {
   reachTask(taskID: string): Duplex;
   readonly life: LifeBackend;
   manager(): ManagerBackend | undefined;
-  /** Undefined outside a cluster. */
+  /** The parts that every member has. Undefined outside a cluster. */
   member(): MemberBackend | undefined;
   /** All networks on a manager. On a worker, the networks that its containers are in. */
   networks(): readonly Network[];

@@ -14,7 +14,7 @@ import { decodeText } from "../wire/parse-json.ts";
 import type { NodeBackend, Prerequisite } from "./backend.ts";
 import { readBody } from "./http.ts";
 
-/** Shared by all handlers. */
+/** The parts that all handlers share. */
 export interface ApiContext {
   readonly backend: NodeBackend;
   readonly engine: EngineProxy;
@@ -26,7 +26,7 @@ export interface ApiContext {
   readonly log: Logger;
 }
 
-/** `undefined`: the handler has written the answer itself. */
+/** A handler's result. `undefined`: the handler has written the answer itself. */
 export type Answer = { readonly status: number; readonly body?: unknown } | undefined;
 
 export type Handler = (call: ApiCall) => Promise<Answer> | Answer;
@@ -126,7 +126,7 @@ export interface ApiRoute {
   /** Whether a request that has reached no manager, or has lost its answer, is sent again for a few seconds. */
   readonly isSafeToRepeat?: true;
   readonly needs: Prerequisite;
-  /** Runs first, and only on the node that the client has called. It may add headers for the leader. */
+  /** Prepares the request. It runs first, and only on the node that the client has called. It may add headers for the leader. */
   readonly prepare?: (call: ApiCall) => Promise<void>;
   readonly handle: Handler;
 }

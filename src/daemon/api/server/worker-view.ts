@@ -16,7 +16,7 @@ export const WORKERS_PATHS: readonly string[] = [
   "/weft/stats",
 ];
 
-/** The texts of these causes are about nodes, addresses and ports. */
+/** The kinds of causes whose texts a worker may read. They are about nodes, addresses and ports. */
 const SHOWN_KINDS: ReadonlySet<CauseKind> = new Set([
   "no-listener",
   "port-conflict",

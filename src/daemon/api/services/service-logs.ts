@@ -49,7 +49,10 @@ export function taskLogs(call: ApiCall): Promise<Answer> {
   return new LogStream(call, manager, options, isTty).run([task], () => false);
 }
 
-/** One stream for any number of services, because each further one would need a connection of its own. */
+/**
+ * Streams the logs of named services. It is one stream for any number of services, because each further one would need a
+ * connection of its own.
+ */
 export function namedLogs(call: ApiCall): Promise<Answer> {
   const options = readOptions(call.query);
   return logsOfNames(call, options.follow ? options : { ...options, isOrdered: true });
@@ -192,7 +195,10 @@ class LogStream {
     await writeAll(response, Buffer.concat(frames));
   }
 
-  /** Docker's clients stop at an error, so they get it last. In a log that they follow, it stays a line of its task. */
+  /**
+   * The frames for a log's error. Docker's clients stop at an error, so they get it last. In a log that they follow, it
+   * stays a line of its task.
+   */
   #errorFrames({ taskID, data }: TaskLogMessage): readonly Buffer[] | undefined {
     const name = this.#tasks.get(taskID)?.source?.split(" ")[1] ?? `task ${taskID}`;
     const reason = `${name}: ${logErrorIn(Buffer.from(data).toString())}`;

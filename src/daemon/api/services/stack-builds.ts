@@ -31,7 +31,10 @@ export async function findBuild(
   return found;
 }
 
-/** A release without its build would keep the old code without a word, or start no task. */
+/**
+ * Refuses a service whose build the Engine lacks. A release without its build would keep the old code without a word, or
+ * start no task.
+ */
 export function refuseUnbuilt(choice: unknown, spec: ServiceSpec): void {
   if (choice !== UNBUILT) return;
   throw new InvalidParameterError(

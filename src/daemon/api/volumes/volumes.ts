@@ -101,7 +101,7 @@ export async function putVolume(call: ApiCall): Promise<Answer> {
   return { status: 200 };
 }
 
-/** With `force` the cluster forgets its volume at once, and the storage keeps it. */
+/** Removes a volume. With `force` the cluster forgets its volume at once, and the storage keeps it. */
 export async function deleteVolume(call: ApiCall): Promise<Answer> {
   const { engine, backend } = call.context;
   const force = boolParam(call.query, "force");
@@ -137,7 +137,7 @@ function createVolume(tx: Transaction, spec: VolumeSpec): VolumeID {
   return id;
 }
 
-/** A plugin may still have to delete the volume's storage, so it is only marked. */
+/** Marks a volume for its removal, because a plugin may still have to delete its storage. */
 function removeVolume(tx: Transaction, volume: Volume, force: boolean): void {
   if (force) return tx.delete("volume", volume.id);
   if ((volume.publishStatus ?? []).length > 0) {
@@ -159,7 +159,7 @@ function specOf({ name, driver, driverOpts, labels, ...request }: VolumeCreateRe
   return { ...spec, name, labels, accessMode, driver: { name: driver, options: driverOpts } };
 }
 
-/** Docker's CLI sends what the user has typed, a name or an ID. All missing ones are named. */
+/** Gives the volume's secrets their IDs. Docker's CLI sends a name or an ID, as typed. An error names all missing ones. */
 function withSecretIDs(
   snapshot: Snapshot,
   secrets: readonly VolumeSecret[],

@@ -41,7 +41,7 @@ const containerStatus = structOf<ContainerStatus>("swarm.ContainerStatus", {
   exitCode: required("ExitCode", int, 0),
 });
 
-/** Fields that Docker's JSON does not have. */
+/** A task's status without the fields that Docker's JSON lacks. */
 type ShownStatus = Omit<
   TaskStatus,
   | "fullNetworks"
@@ -69,7 +69,7 @@ const taskStatus = structOf<ShownStatus>("swarm.TaskStatus", {
   ),
 });
 
-/** `err` is the task's own error, with the causes that concern it. */
+/** The task in Docker's JSON. `err` is the task's own error, with the causes that concern it. */
 export function encodeTask(task: Task, snapshot: Snapshot, err = task.status.err) {
   const { assignedGenericResources: assigned = [], localNetworks = [], volumes = [] } = task;
   const attachments: readonly NetworkAttachment[] = [
@@ -109,7 +109,7 @@ export function encodeTask(task: Task, snapshot: Snapshot, err = task.status.err
   };
 }
 
-/** Only a service's spec contains the runtime. */
+/** The task's spec in Docker's JSON. It lacks the runtime, which only a service's spec has. */
 function encodeSpec(spec: TaskSpec) {
   const { Runtime: _, ...shown } = taskSpec.encode(spec) as Record<string, unknown>;
   return shown;
@@ -133,7 +133,10 @@ function isLost(task: Task, snapshot: Snapshot): boolean {
   return isToRun && shownPresenceOf(task, node) === "absent" && !awaitsNode(task, node);
 }
 
-/** A task that waits for its absent node is shown as pending, because proxies send requests to all running tasks. */
+/**
+ * The status as Docker's clients see it. A task that waits for its absent node is shown as pending, because proxies send
+ * requests to all running tasks.
+ */
 function shownStatus(task: Task, snapshot: Snapshot): Task["status"] {
   const { status } = task;
   const node = snapshot.get("node", task.nodeID ?? "");

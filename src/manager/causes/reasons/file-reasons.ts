@@ -103,7 +103,7 @@ function accessReason(evidence: Evidence, line: string): Reason | undefined {
   };
 }
 
-/** Only the image knows the number and the groups of a named user. */
+/** Whether the file's owner and mode keep the task's user out. Only the image knows the number and the groups of a named user. */
 function isClosedTo({ user = "" }: ContainerSpec, { uid, mode }: FileTarget): boolean {
   const [name = ""] = user.split(":");
   if (["", "0", "root"].includes(name) || mode & 0o044) return false;

@@ -98,7 +98,7 @@ function isBehind({ kind, harm, taskIDs }: Cause, failure: Cause, ended: readonl
   return own.isSubsetOf(failed) && ended.every(({ id }) => own.has(id) === failed.has(id));
 }
 
-/** One mistake is one problem. */
+/** Joins a reason and its crash into one cause, because one mistake is one problem. */
 function joined(reason: Cause, crash: Cause): Cause {
   return {
     ...crash,
@@ -117,7 +117,10 @@ function reasonsOf({ snapshot, service }: Subject, task: Task) {
   );
 }
 
-/** A reason replaces the guess for a health check, and its update replaces the advice to start the task again. */
+/**
+ * The failure without the advice that its reason replaces. A reason replaces the guess for a health check, and its update
+ * replaces the advice to start the task again.
+ */
 function explained(failure: Cause, reason: Reason | undefined): Cause {
   if (reason === undefined) return failure;
   const { checked, ...rest } = failure;

@@ -1,4 +1,4 @@
-/** A stack's maintenance is no problem, but it is easily forgotten. */
+/** The remarks on stacks in maintenance. That is no problem, but it is easily forgotten. */
 import { command } from "../../../base/text/shell-command.ts";
 import type { Service } from "../../../shared/cluster/objects.ts";
 import { stackOf } from "../../../shared/cluster/services/start-order.ts";

@@ -13,7 +13,7 @@ import { type Cause, type Condition, cause, ORDINARY_WAIT } from "../cause.ts";
 import { concerning, type Subject, subjectOf } from "../subject.ts";
 import { waitedMs } from "../tasks/task-waits.ts";
 
-/** The wait for a one-shot service is a problem when that has run this long. It may be a server, which never completes. */
+/** The time that a one-shot service may run before a wait for it is a problem. It may be a server, which never completes. */
 const ONE_SHOT_MS_MAX = 600_000;
 
 export type ConditionOf = (service: Service) => Condition;

@@ -14,7 +14,7 @@ import { type Cause, cause } from "../cause.ts";
 import { isHarmful } from "../judgement.ts";
 import type { Subject } from "../subject.ts";
 
-/** After this time, a crash more likely has another cause than the release. */
+/** The time for which a release counts as recent. After it, a crash more likely has another cause. */
 const RECENT_MS = 24 * 3_600_000;
 
 export function releaseCauses(

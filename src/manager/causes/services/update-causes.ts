@@ -34,7 +34,7 @@ export function updateCauses(subject: Subject): readonly Cause[] {
   return [...rollback, ...stalled(subject)];
 }
 
-/** A remark, because the task's own cause has the problem and its fix. */
+/** The remark on an update that waits for a task without a node. The task's own cause has the problem and its fix. */
 function stalled({ snapshot, service }: Subject): readonly Cause[] {
   const task = stallingTaskOf(snapshot, service);
   if (task === undefined) return [];
@@ -42,7 +42,7 @@ function stalled({ snapshot, service }: Subject): readonly Cause[] {
   return [cause({ kind: "waiting", severity: "warning", harm: "none", problem, fix: "" })];
 }
 
-/** Undefined unless the service's last change is a rollback. A user's rollback keeps the replaced spec. */
+/** The kind of rollback, if that is the service's last change. A user's rollback keeps the replaced spec. */
 export function rollbackOf({
   updateStatus,
   previousSpec,
@@ -51,7 +51,10 @@ export function rollbackOf({
   return previousSpec === undefined ? "automatic" : "manual";
 }
 
-/** The scheduler's cause names the limit. A canary that runs and waits is no fault. */
+/**
+ * The warning about a canary that finds no room. The scheduler's cause names the limit. A canary that runs and waits is no
+ * fault.
+ */
 function withoutRoom({ service, wanted }: Subject): readonly Cause[] {
   const refused = wanted.filter((task) => isCanary(task) && isRefused(task));
   if (refused.length === 0) return [];
@@ -66,7 +69,10 @@ function withoutRoom({ service, wanted }: Subject): readonly Cause[] {
   ];
 }
 
-/** The warning stays until the next update, because the service does not run what was deployed. */
+/**
+ * The warning about an automatic rollback. It stays until the next update, because the service does not run what was
+ * deployed.
+ */
 function rolledBack({ service, slots }: Subject): Cause {
   const recorded = service.updateStatus?.failure;
   const culprit = slots

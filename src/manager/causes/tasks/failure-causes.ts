@@ -24,15 +24,15 @@ import { isHopeless } from "./start-fixes.ts";
 import { type Failure, failedCheck, failureOf, outOfMemory } from "./task-failure.ts";
 import { waitedMs } from "./task-waits.ts";
 
-/** The remark on a worker's exit ends this long after its restart. */
+/** The time after a worker's restart for which its exit has a remark. */
 const EXIT_REMARK_MS = 30_000;
 
-/** A starting task's failing health check is a problem only after this time, because many programs fail their first ones. */
+/** The time for which a starting task's health check may fail without a problem. Many programs fail their first ones. */
 const WARM_UP_MS_MIN = 15_000;
 /** The limit of that time for a long start period. The five minutes of a deploy's wait then end with the fix, and before an alert. */
 const WARM_UP_MS_MAX = 240_000;
 
-/** Another node may have the image, so a wait ends only after this many hopeless starts. */
+/** The number of hopeless starts after which `weft why --wait` gives up. Another node may have the image. */
 const HOPELESS_STARTS = 3;
 
 const CHECKED =
@@ -103,7 +103,7 @@ const FORGOTTEN: Failure = {
   fix: "To keep failed tasks with their errors and logs, run 'docker swarm update --task-history-limit 5'.",
 };
 
-/** The slot with the most failures speaks for its group. */
+/** The cause for slots with equal failures. It describes the slot with the most failures. */
 function causeOf(subject: Subject, group: readonly FailingSlot[]): Cause {
   const worst = group.reduce((a, b) => (b.inRow > a.inRow ? b : a));
   const { failure, inRow, isFinal } = worst;

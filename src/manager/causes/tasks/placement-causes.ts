@@ -24,7 +24,7 @@ import { isGlobal, isMeantForNoNode, nodeOf, type Subject } from "../subject.ts"
 import { namesOf, nodeName } from "../words.ts";
 import { closedCopyFix, closedCopyText } from "./volume-causes.ts";
 
-/** A fix has the exits for this many copies. The next one names the others. */
+/** The number of closed copies for which a fix has the commands. The next fix names the others. */
 const CLOSED_COPIES_MAX = 3;
 
 interface Refusal {
@@ -32,7 +32,10 @@ interface Refusal {
   readonly obstacle: Obstacle;
 }
 
-/** Computed only if a task is refused, and then once for all services. */
+/**
+ * The nodes and volumes as the scheduler sees them. This is computed only if a task is refused, and then once for all
+ * services.
+ */
 const schedulersView = onceForEach((snapshot: Snapshot) => ({
   infos: nodeInfosOf(snapshot, snapshot.list("task").filter(isPending)),
   volumes: new VolumeUses(snapshot),
@@ -59,7 +62,10 @@ export function placementCauses(subject: Subject): readonly Cause[] {
   });
 }
 
-/** A task that only waits for its stopping predecessor's port or reservation is not refused. */
+/**
+ * The slot's tasks for which the scheduler finds no node. A task that only waits for its stopping predecessor's port or
+ * reservation is not refused.
+ */
 function refusedTasks(snapshot: Snapshot, { tasks, wanted }: Slot): readonly Task[] {
   const isPresent = (task: Task) => presenceOf(task, nodeOf(snapshot, task)) === "present";
   const refused = wanted
@@ -69,7 +75,7 @@ function refusedTasks(snapshot: Snapshot, { tasks, wanted }: Slot): readonly Tas
   return refused.length > 0 && tasks.some(isStopping) ? [] : refused;
 }
 
-/** The tasks have one spec. Either all of them are bound to a node, or none is. */
+/** The obstacles of the nodes for these tasks. The tasks have one spec. Either all of them are bound to a node, or none is. */
 function refusalsOf(snapshot: Snapshot, tasks: readonly Task[]): readonly Refusal[] {
   const { infos, volumes } = schedulersView(snapshot);
   const pipeline = new Pipeline(tasks[0] as Task, snapshot, volumes);
@@ -81,7 +87,10 @@ function refusalsOf(snapshot: Snapshot, tasks: readonly Task[]): readonly Refusa
     .flatMap((info) => pipeline.obstacles(info).map((obstacle) => ({ node: info.node, obstacle })));
 }
 
-/** The orchestrator creates no task of a global service for a node that is unavailable or fails a constraint. */
+/**
+ * The cause for a global service without any task. The orchestrator creates no task of a global service for a node that is
+ * unavailable or fails a constraint.
+ */
 function withoutAnyNode(subject: Subject): readonly Cause[] {
   const { snapshot, service } = subject;
   const { constraints = [] } = service.spec.taskTemplate.placement ?? {};
@@ -168,7 +177,7 @@ function explained(
   } as const;
 }
 
-/** Each reason continues with "on n1, n2". */
+/** The reason and the fix for an obstacle. Each reason continues with "on n1, n2". */
 function wordsOf(subject: Subject, obstacle: Obstacle, node: Node): Advice & { reason: string } {
   const {
     service: { spec },
@@ -279,7 +288,7 @@ function isKnownKey(key: string, node: Node): boolean {
   return key.toLowerCase() === "node.ip" || attributeOf(key, node) !== undefined;
 }
 
-/** False for an unknown key or a mistyped role. */
+/** Whether some node could meet the constraint. False for an unknown key or a mistyped role. */
 function canBeMet(expression: string, node: Node): boolean {
   const [key, value] = sidesOf(expression);
   return key.toLowerCase() === "node.role" ? meantRole(value) === undefined : isKnownKey(key, node);

@@ -12,7 +12,7 @@ import { startFix } from "./start-fixes.ts";
 
 export type Failure = Pick<Cause, "kind" | "problem" | "fix" | "changesSpec" | "output">;
 
-/** Exit statuses above 128 are those of a signal (bash(1), "Exit status"). */
+/** The signals by exit status. Statuses above 128 are those of a signal (bash(1), "Exit status"). */
 const SIGNALS: Readonly<Record<number, string>> = {
   132: "SIGILL",
   134: "SIGABRT",
@@ -57,10 +57,10 @@ export function logOf(task: Task): Cause["output"] {
   return lines && { of: `log of ${slotName(task)}`, lines };
 }
 
-/** A higher limit is twice the present one, and at least this. */
+/** The lowest memory limit that a fix advises. Otherwise it advises twice the present one. */
 const ADVISED_MIB_MIN = 256;
 
-/** `what` is the beginning of the sentence, as "the task was killed". */
+/** The failure of a task that has run out of memory. `what` is the beginning of the sentence, as "the task was killed". */
 export function outOfMemory({ spec, serviceAnnotations }: Task, what: string): Failure {
   const limit = spec.resources?.limits?.memoryBytes ?? 0;
   const higher = `${Math.max(ADVISED_MIB_MIN, Math.ceil((2 * limit) / 1024 ** 2))}M`;
@@ -80,7 +80,7 @@ export function outOfMemory({ spec, serviceAnnotations }: Task, what: string): F
 /** The words of the Engine and of shells for a missing program. `curl … || exit 1` hides the status 127. */
 const NO_PROGRAM = /^OCI runtime exec failed|: (?:command )?not found/;
 
-/** Undefined if the task's node has reported no failed health check. */
+/** The failure of the task's health check. Undefined if its node has reported none. */
 export function failedCheck(task: Task): Failure | undefined {
   const check = task.status.findings?.failedCheck;
   if (check === undefined) return undefined;

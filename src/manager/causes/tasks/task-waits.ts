@@ -26,7 +26,7 @@ const AWAITED: Readonly<Record<StartStep, string>> = {
   route: "its node's route to it",
 };
 
-/** A step without an error is a problem after this time. An image may take any time. */
+/** The time after which a step without an error is a problem. An image may take any time. */
 const STUCK_MS = 120_000;
 /** The same for a start with a log driver that connects to a server first. */
 const LOG_SERVER_MS = 20_000;

@@ -135,7 +135,10 @@ function awaitingVolume(snapshot: Snapshot, task: Task, copy: Copy): TaskCause {
   );
 }
 
-/** The node holds a task that it has got before its report, as after a reboot, or whose device only it can look into. */
+/**
+ * The wait of a task that its node holds back, because its files are missing. The node has got the task before its report,
+ * as after a reboot, or only the node can look into the device.
+ */
 function awaitingFiles({ snapshot, service }: Subject, task: Task): TaskCause | undefined {
   const node = snapshot.get("node", task.nodeID ?? "");
   if (node === undefined || !hasDirectories(task)) return undefined;
@@ -168,7 +171,7 @@ function diskFix(node: string, volume: string, isGlobal = false): string {
   return `${diskAdvice(node, volume)} To restore a backup there, ${stop}.`;
 }
 
-/** The sentence continues with "on n1". */
+/** Says why a copy keeps a task from its node. The sentence continues with "on n1". */
 export function closedCopyText({ volume, state }: ClosedCopy, node: Node): string {
   const subject = isBoundPath(volume) ? nounOf(volume) : `the copy of ${nounOf(volume)}`;
   return `${subject} is ${state === "missing" ? lackOn(node, volume) : state}`;
@@ -200,14 +203,14 @@ function awaitingMove(task: Task, move: VolumeMove): TaskCause | undefined {
   };
 }
 
-/** A part of the problem, because `docker service ps` shows no fix. */
+/** The words about a drained node. They are a part of the problem, because `docker service ps` shows no fix. */
 function drainRemark(node: Node | undefined): string {
   return node?.spec.availability === "drain"
     ? " (a drain moves no data: see 'weft volume move')"
     : "";
 }
 
-/** `first` is the step that makes the move possible. */
+/** The advice to move the data off a drained node. `first` is the step that makes the move possible. */
 function drainAdvice(task: Task, node: Node | undefined, first: string): string {
   const isMovable = !followedVolumesOf(task).every(({ name }) => isBoundPath(name));
   if (node?.spec.availability !== "drain" || !isMovable) return "";
@@ -288,7 +291,10 @@ function homeFix(snapshot: Snapshot, task: Task, home: Node): string {
   return `To start the task with its data, run ${activate}.${drainAdvice(task, home, "activate the node")}`;
 }
 
-/** `otherCopyOffers` has the command for a copy that the new node lists. */
+/**
+ * The fix for a host that has joined again as a new node. `otherCopyOffers` has the command for a copy that the new node
+ * lists.
+ */
 function rejoinFix(task: Task, again: Node): string {
   const joined = `Another node has joined under the name ${nodeName(again)}`;
   const lacking = followedVolumesOf(task).find(
@@ -304,7 +310,7 @@ export function dataWarnings(snapshot: Snapshot, { id }: Service): readonly stri
   return merged(tasks, (task) => withoutData(snapshot, task)).map(({ problem }) => problem);
 }
 
-/** Includes a scheduled job's last run, which may be over within seconds. */
+/** The data that the task lacks on its node. It also covers a scheduled job's last run, which may be over within seconds. */
 function lackOf(snapshot: Snapshot, task: Task) {
   if (followedVolumesOf(task).length === 0) return undefined;
   const node = nodeOf(snapshot, task);
@@ -336,7 +342,10 @@ function withoutData(snapshot: Snapshot, task: Task): TaskCause | undefined {
   };
 }
 
-/** A reader whose volumes have their data on different nodes lacks one of them on each. Only a move helps it. */
+/**
+ * The advice to bring a reader's volumes together. A reader whose volumes have their data on different nodes lacks one of
+ * them on each. Only a move helps it.
+ */
 function wayTogether(
   snapshot: Snapshot,
   task: Task,
@@ -355,7 +364,10 @@ function wayTogether(
   return `The task also needs volume ${other.name} on ${here}. To bring both to one node, scale ${task.serviceAnnotations.name} to 0. Delete the copy that no task has written with '${removalCommandOf(volume, to)}'. Then run ${move}, and scale up again.`;
 }
 
-/** `isProvided`: a user has put files into the task's copy, and they may be complete. */
+/**
+ * The problem of a task that runs without its data. `isProvided`: a user has put files into the task's copy, and they may
+ * be complete.
+ */
 function problemOf(
   snapshot: Snapshot,
   volume: string,
@@ -408,7 +420,10 @@ function unnamedCopies({ snapshot, service, wanted }: Subject): readonly Cause[]
   });
 }
 
-/** Each node has one copy, so a moved replica may get that of another one. */
+/**
+ * Says that the task's copy is that of another replica. Each node has one copy, so a moved replica may get that of another
+ * one.
+ */
 function otherReplicaText(node: Node, task: Task, volume: string): string {
   const own = claimsMadeBy(task).find((claim) => claim.volume === volume);
   const other = claimsOn(node)
@@ -438,7 +453,7 @@ function wayBack(snapshot: Snapshot, task: Task, volume: string, place: VolumePl
   return `${way} Writes made meanwhile stay behind.${drainAdvice(task, node, "return first, delete the new copy")}`;
 }
 
-/** A task cannot give up the copy of another service. */
+/** The advice for continuing with the present copy. A task cannot give up the copy of another service. */
 function wayOn(
   snapshot: Snapshot,
   volume: string,
@@ -454,7 +469,10 @@ function wayOn(
   return ` To continue with the present copy, run ${choiceOf(snapshot, "forget", { volume, place })}.`;
 }
 
-/** The wait for the slot's own predecessor is part of every update. */
+/**
+ * The wait of a task for another service's stopping task that writes to its volume. The wait for the slot's own
+ * predecessor is part of every update.
+ */
 function awaitingWriter(snapshot: Snapshot, task: Task): TaskCause | undefined {
   if (task.desiredState !== "ready" || task.status.state !== "ready") return undefined;
   const writer = stoppingWritersBefore(snapshot, task).find(

@@ -22,7 +22,7 @@ const LOOPBACK = /^(?:127\.|::1$)/;
 const ON_DEMAND =
   "That is normal if the program opens ports on demand, as FTP and TURN do. Otherwise, make it listen there.";
 
-/** Needs only the tasks, so a node can ask without a manager. */
+/** The causes for ports without a listener. It needs only the tasks, so a node can ask without a manager. */
 export function listenerCauses(all: readonly Task[]): readonly Cause[] {
   return Array.from(Map.groupBy(all, (task) => listenerProblem(task))).flatMap(
     ([problem, tasks]) => {
@@ -60,7 +60,10 @@ function hasOnlySparePorts(task: Task): boolean {
   return task.status.state === "running" && !isRouted && hiddenListeners(listening).length === 0;
 }
 
-/** A single idle port beside an unpublished listener is more likely a wrong target port. */
+/**
+ * Whether the program may open its idle ports later. A single idle port beside an unpublished listener is more likely a
+ * wrong target port.
+ */
 function mayOpenOnDemand(listening: Listening): boolean {
   return (
     reachable(listening).length === 0 || listening.unserved.some(({ first, last }) => first < last)
@@ -79,7 +82,10 @@ function servesNoRoute(task: Task, listening: Listening): boolean {
   return length > 0 && length === targetsIn(task.endpoint).length;
 }
 
-/** Some tools publish each port for both TCP and UDP. */
+/**
+ * The remarks on ports at which the program listens with the other protocol only. Some tools publish each port for both
+ * TCP and UDP.
+ */
 export function unusedProtocols(tasks: readonly Task[]): readonly Cause[] {
   return merged(tasks, ({ status }) => {
     const listening = status.findings?.listening;
@@ -105,7 +111,10 @@ function isUnusedProtocol(range: PortRange, { served, instead }: Listening): boo
   return !isHidden && served.some(({ first, last }) => first <= range.first && range.last <= last);
 }
 
-/** Undefined if the task listens on all its target ports, or if its node does not report that. */
+/**
+ * Names the target ports without a listener. Undefined if the task listens on all its target ports, or if its node does
+ * not report that.
+ */
 export function listenerProblem(task: Task, listening = listeningOf(task)): string | undefined {
   if (listening === undefined || listening.unserved.length === 0) return undefined;
   const hidden = hiddenListeners(listening);
@@ -124,7 +133,7 @@ export function listenerProblem(task: Task, listening = listeningOf(task)): stri
   return others.length === 0 ? missing : `${missing}; the task listens on ${someOf(others)}`;
 }
 
-/** Undefined unless the label of the service's route names the wrong port. */
+/** The fix for a route whose label names the wrong port. Undefined in any other case. */
 function routeFixOf(listening: Listening, task: Task): Advice | undefined {
   const ports = task.endpoint?.ports ?? [];
   const unserved = unservedRoutes(task, listening).find(({ port }) =>

@@ -9,7 +9,7 @@ import { peerOf, peersByName } from "../reasons/peers.ts";
 import type { Subject } from "../subject.ts";
 import { someOf } from "../words.ts";
 
-/** Further names get no remark. */
+/** The number of names that get a remark. */
 const SHOWN_MAX = 3;
 
 /** The services that have one name in one network. */
@@ -32,8 +32,9 @@ const sharedNames = onceForEach((snapshot: Snapshot) => {
 });
 
 /**
- * A name of the service's own stack is never ambiguous. Every shared network has several services called `web` or `app`, so
- * a name within one network gets a remark only if the service's settings use it.
+ * The causes for the service's ambiguous names. A name of the service's own stack is never ambiguous. Every shared network
+ * has several services called `web` or `app`, so a name within one network gets a remark only if the service's settings
+ * use it.
  */
 export function nameCauses({ snapshot, service }: Subject): readonly Cause[] {
   const stack = stackOf(service.spec);

@@ -39,7 +39,10 @@ export function networkUsers(snapshot: Snapshot): (network: Network) => string |
   return (network) => (network.spec.ingress ? userOfIngress(snapshot) : users.get(network.id));
 }
 
-/** Tasks without a service are about to end. `docker stack rm` removes the networks without waiting for them. */
+/**
+ * Whether the task keeps its networks in use. Tasks without a service are about to end. `docker stack rm` removes the
+ * networks without waiting for them.
+ */
 function isInUse({ desiredState, status, serviceID, oneOff }: Task, snapshot: Snapshot): boolean {
   return (
     (oneOff ?? snapshot.get("service", serviceID)) !== undefined &&
@@ -48,7 +51,10 @@ function isInUse({ desiredState, status, serviceID, oneOff }: Task, snapshot: Sn
   );
 }
 
-/** Docker calls this a task, which no command lists. The container may have stopped long ago, so its name is added. */
+/**
+ * Describes a container that uses a network. Docker calls this a task, which no command lists. The container may have
+ * stopped long ago, so its name is added.
+ */
 function attachedContainer({ id, nodeID, containerName }: Attachment, snapshot: Snapshot): string {
   const hostname = snapshot.get("node", nodeID)?.description?.hostname ?? nodeID;
   return `task ${id}: container ${containerName} on node ${hostname}, which keeps its address until it is removed, also while it is stopped`;

@@ -122,7 +122,10 @@ export function createNetwork(
   return { id, vni: number };
 }
 
-/** Each node's own Engine allocates the addresses. As in Docker, a subnet is taken only from `--config-from`. */
+/**
+ * Creates a network with a local driver. Each node's own Engine allocates the addresses. As in Docker, a subnet is taken
+ * only from `--config-from`.
+ */
 function createLocalNetwork(
   tx: Transaction,
   request: NetworkCreateRequest,
@@ -138,7 +141,7 @@ function createLocalNetwork(
   return { id, vni: 0 };
 }
 
-/** A node that cannot encrypt could not forward published ports. */
+/** Refuses an encrypted ingress network while some node cannot encrypt. That node could not forward published ports. */
 export function refuseUnencryptedNodes(tx: Transaction): void {
   const unable = tx.list("node").flatMap((node) => {
     const why = nodeStateOf(node).kind === "left" ? undefined : whyUnableToEncrypt(node);

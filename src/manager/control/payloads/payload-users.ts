@@ -32,7 +32,7 @@ import type { Snapshot, Store, Transaction } from "../../store/store.ts";
 import { updateService } from "../services/service-writes.ts";
 
 export interface UpdatedUsers {
-  /** Names of services. */
+  /** The names of the updated services. */
   readonly updated: readonly string[];
   readonly refused: readonly { readonly name: string; readonly message: string }[];
 }
@@ -60,7 +60,7 @@ export async function updateUsers(store: Store, target: Target): Promise<Updated
   return { updated, refused };
 }
 
-/** Returns false if another request has made the update needless. */
+/** Gives one service the new version. Returns false if another request has made the update needless. */
 function updateUser(tx: Transaction, serviceID: string, { kind, name, now }: Target): boolean {
   const service = tx.get("service", serviceID);
   const versions = versionsOf(tx, kind, name);
@@ -81,7 +81,7 @@ function updateUser(tx: Transaction, serviceID: string, { kind, name, now }: Tar
   return true;
 }
 
-/** No secret has the ID of a config, so both lists are searched. */
+/** Replaces the old versions among a container's references. No secret has the ID of a config, so both lists are searched. */
 function withVersion(
   container: ContainerSpec,
   old: ReadonlySet<string>,
@@ -120,13 +120,16 @@ export function replacementWarnings(
   });
 }
 
-/** A user knows a project's directory, but not the parts of its pack. */
+/** The container's spec without the parts of packs. A user knows a project's directory, but not those parts. */
 function withoutPacks({ secrets = [], configs = [], ...container }: ContainerSpec): ContainerSpec {
   const isOwn = (reference: { readonly file?: FileTarget }) => !isProjectPart(reference);
   return { ...container, secrets: secrets.filter(isOwn), configs: configs.filter(isOwn) };
 }
 
-/** A label names a secret without its version. New content is a new object, which is younger than the service's last write. */
+/**
+ * The secrets of the service's routes that have new content. A label names a secret without its version. New content is a
+ * new object, which is younger than the service's last write.
+ */
 function newSecretsOfRoutes(snapshot: Snapshot, service: Service): readonly Payload[] {
   if (httpRoutesOf(service.spec).length === 0) return [];
   const isUsed = ({ id }: Payload) =>

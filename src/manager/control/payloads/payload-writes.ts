@@ -159,7 +159,7 @@ function replacePayload(
   return earlier.id;
 }
 
-/** Not for a deploy, which may change the labels next. */
+/** Refuses a new certificate that lacks a host name in use. A deploy skips this check, because it may change the labels next. */
 function checkNamesStay(snapshot: Snapshot, spec: PayloadSpec): void {
   for (const [host, state] of hostStatesIn(snapshot)) {
     if (state.kind !== "secret" || state.secret !== spec.name) continue;
@@ -172,7 +172,7 @@ function checkNamesStay(snapshot: Snapshot, spec: PayloadSpec): void {
   }
 }
 
-/** The user learns at once that the content cannot be served. */
+/** Refuses content that a route cannot serve as its certificate, so that the user learns that at once. */
 function checkCertificateStays(snapshot: Snapshot, stored: Payload, spec: PayloadSpec): void {
   const [user] = tlsUsersOf(snapshot, stored.id);
   if (user === undefined || typeof certificateInSecret(stored.spec) === "string") return;
@@ -189,7 +189,10 @@ function hasContent({ spec: stored }: Payload, { data, templating }: PayloadSpec
   return stored.data === data && stored.templating?.name === templating?.name;
 }
 
-/** A driver finds a secret by its stored name, so such a secret cannot be an old version. */
+/**
+ * The error for a change of a secret that has a driver. A driver finds a secret by its stored name, so such a secret
+ * cannot be an old version.
+ */
 function driverIsFixed({ spec: { name, driver } }: Payload): Error {
   const source = driver === undefined ? "has no driver" : `gets its data from ${driver.name}`;
   return rpcError(

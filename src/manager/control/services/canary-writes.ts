@@ -44,7 +44,10 @@ function replacesTasks(snapshot: Snapshot, service: Service): boolean {
     .some((task) => isWanted(task) && isTaskDirty(service, task, nodeOf(snapshot, task)));
 }
 
-/** Ports belong to the whole service. A new task of the stable version would get those of the canary. */
+/**
+ * Refuses a canary with other ports. Ports belong to the whole service. A new task of the stable version would get those
+ * of the canary.
+ */
 function checkSamePorts(stable: ServiceSpec, spec: ServiceSpec): void {
   if (hasSamePorts(stable, spec)) return;
   throw new InvalidParameterError(
@@ -60,7 +63,7 @@ export function hasSamePorts(stable: ServiceSpec, spec: ServiceSpec): boolean {
   return isSameHttpPort && portsOf(stable) === portsOf(spec);
 }
 
-/** Docker's CLI may change their order. */
+/** The spec's ports as a text that does not depend on their order, which Docker's CLI may change. */
 function portsOf({ endpointSpec }: ServiceSpec): string {
   return (endpointSpec?.ports ?? [])
     .map((port) => [port.publishMode, port.protocol, port.publishedPort, port.targetPort].join())
@@ -68,7 +71,7 @@ function portsOf({ endpointSpec }: ServiceSpec): string {
     .join(" ");
 }
 
-/** For the CLI, which otherwise waits without a word. */
+/** The warning that an update waits for its canary's promotion. Docker's CLI would otherwise wait without a word. */
 export function canaryWarnings(snapshot: Snapshot, service: Service): readonly string[] {
   const { name, labels } = service.spec;
   if (LABELS.canary.isSet(labels) && isDatabase(snapshot, service))

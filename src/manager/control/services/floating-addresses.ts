@@ -10,7 +10,10 @@ import { hasRouteLabels } from "../../../shared/cluster/routes/http-labels.ts";
 import { findIngressNetwork } from "../../store/queries/finders.ts";
 import type { Snapshot } from "../../store/store.ts";
 
-/** Addresses that the stored spec has already are not checked again, so that the service stays updatable. */
+/**
+ * Refuses floating addresses that the cluster cannot use. Addresses that the stored spec has already are not checked
+ * again, so that the service stays updatable.
+ */
 export function checkFloatingAddresses(
   snapshot: Snapshot,
   spec: ServiceSpec,

@@ -11,7 +11,7 @@ import { isScheduled } from "../../../shared/cluster/services/schedule.ts";
 import { isInPhase } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { Snapshot } from "../../store/store.ts";
 
-/** Undefined for a service that is no job. */
+/** The status of a new job. Undefined for a service that is no job. */
 export function firstJobStatus(spec: ServiceSpec, now: string): JobStatus | undefined {
   if (!isJob(spec)) return undefined;
   const status = { jobIteration: 0, lastExecution: now };
@@ -24,7 +24,10 @@ export interface JobWrite {
   readonly isRollback: boolean;
 }
 
-/** A changed job runs again as a whole. With a schedule it does so only for `service update --force`. */
+/**
+ * The status of a job after a write. A changed job runs again as a whole. With a schedule it does so only for `service
+ * update --force`.
+ */
 export function nextJobStatus(
   snapshot: Snapshot,
   service: Service,
@@ -55,7 +58,7 @@ export function nextJobStatus(
   return { ...jobStatus, schedule: kept };
 }
 
-/** A hold removes the tasks of an open run, which must not begin again. */
+/** The state of a scheduled job's run. A hold removes the tasks of an open run, which must not begin again. */
 function runOf(snapshot: Snapshot, { id, jobStatus }: Service) {
   if (jobStatus?.schedule?.run === "none") return "none";
   const tasks = snapshot.tasksOfService(id);

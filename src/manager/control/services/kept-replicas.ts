@@ -22,7 +22,10 @@ export const editMark = struct("swarm.ServiceSpec", {
   ),
 });
 
-/** Only an edit of the present spec sets the number, as in `docker service scale`. */
+/**
+ * The spec with the number of replicas that the service keeps. Only an edit of the present spec sets the number, as in
+ * `docker service scale`.
+ */
 export function withKeptReplicas(
   service: Service,
   given: ServiceSpec,

@@ -15,7 +15,7 @@ interface Setting {
   /** The first major version of the Engine that applies it. */
   readonly since: number;
   readonly isSet: (container: ContainerSpec, task: TaskSpec) => boolean;
-  /** Without it, a task could write where it should not. */
+  /** It is a restriction, without which a task could write where it should not. */
   readonly restricts?: true;
 }
 

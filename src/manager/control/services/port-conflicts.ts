@@ -90,7 +90,10 @@ function checkApart(spec: ServiceSpec, rival: Rival, mayRollBack: (one: Service)
   );
 }
 
-/** The kernel has a shared port's allowed networks once for each address of the service. */
+/**
+ * Refuses too many pairs of an address and an allowed network. The kernel has a shared port's allowed networks once for
+ * each address of the service.
+ */
 function checkPairs({ name, labels }: ServiceSpec, shared: readonly PortConfig[]): void {
   const pairs = shared.reduce((sum, { publishedPort = 0 }) => {
     const { boundTo = [], allowedSources } = publishAccess(labels, publishedPort);

@@ -33,16 +33,16 @@ export function refuseAddedProblems(
   refuseNewProblems(problems, [stored, previousSpec].flatMap(labelProblems));
 }
 
-/** Also those that depend on this host's files. */
+/** The problems of the spec's labels, also those that depend on this host's files. */
 export function labelProblems(spec: ServiceSpec): readonly string[] {
   const zone = missingZone(spec);
   return [...serviceLabelProblems(spec), ...(zone ? [`${zone.problem}. ${zone.fix}`] : [])];
 }
 
-/** Docker's text. A stored service with this problem can still be updated. */
+/** Docker's text for a swap limit without a memory limit. A stored service with this problem can still be updated. */
 export const NO_MEMORY_LIMIT = "memory swap provided, but no memory-limit was set";
 
-/** The Engine limits swap only together with memory. */
+/** Whether the spec limits swap and not memory. The Engine limits swap only together with memory. */
 export function lacksMemoryLimit({ taskTemplate: { resources } }: ServiceSpec): boolean {
   return (resources?.swapBytes ?? -1) !== -1 && resources?.limits?.memoryBytes === undefined;
 }

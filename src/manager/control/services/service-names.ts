@@ -2,7 +2,7 @@
 import { type Random, randomBelow } from "../../../base/random.ts";
 import { rpcError } from "../rpc-errors.ts";
 
-/** The name is one label of a DNS name. */
+/** The length of a name, which is one label of a DNS name. */
 const LENGTH_MAX = 63;
 const VALID = /^[A-Za-z0-9](?:[-_A-Za-z0-9]*[A-Za-z0-9])?$/;
 

@@ -22,7 +22,7 @@ import { oldEngineWarnings } from "./old-engines.ts";
 import { labelProblems, lacksMemoryLimit, NO_MEMORY_LIMIT } from "./service-checks.ts";
 import { nameServerWarnings, olderNetworksWarnings } from "./spec.ts";
 
-/** `given` is the client's spec, and `snapshot` has the new service. */
+/** The warnings about a new service. `given` is the client's spec, and `snapshot` has the new service. */
 export function creationWarnings(
   snapshot: Snapshot,
   given: ServiceSpec,
@@ -36,7 +36,7 @@ export function creationWarnings(
   ];
 }
 
-/** `given` is the client's spec, and `snapshot` has the updated service. */
+/** The warnings about an update. `given` is the client's spec, and `snapshot` has the updated service. */
 export function updateWarnings(
   snapshot: Snapshot,
   given: ServiceSpec,

@@ -167,7 +167,7 @@ function checkSameMode(before: ServiceSpec, after: ServiceSpec): void {
   throw rpcError("Unimplemented", "service mode change is not allowed");
 }
 
-/** Uses the client's credentials, or the known ones. */
+/** Stores the service with the client's credentials, or else with the known ones. */
 function write(
   { now, registryAuth }: Pick<ServiceWrite, "now" | "registryAuth">,
   known: string | undefined,
@@ -273,7 +273,7 @@ function checkIngress(snapshot: Snapshot, spec: ServiceSpec): void {
   );
 }
 
-/** The default mode is one replica. The default of a job is one run. */
+/** The spec with a mode. The default mode is one replica. The default of a job is one run. */
 function withMode(spec: ServiceSpec): ServiceSpec {
   const { replicated, global, replicatedJob, globalJob } = spec.mode;
   if (replicatedJob !== undefined) {

@@ -48,7 +48,7 @@ export function validateServiceSpec(spec: ServiceSpec): void {
   if (spec.endpointSpec !== undefined) validateEndpoint(spec.endpointSpec);
 }
 
-/** Docker 29 refuses such a service. Older versions accept it. */
+/** The warnings about invalid name servers. Docker 29 refuses such a service. Older versions accept it. */
 export function nameServerWarnings({ taskTemplate }: ServiceSpec): readonly string[] {
   const { nameservers = [] } = taskTemplate.containerSpec.dnsConfig ?? {};
   const wrong = nameservers.filter((server) => isIP(server) === 0);
@@ -57,7 +57,7 @@ export function nameServerWarnings({ taskTemplate }: ServiceSpec): readonly stri
     : [`tasks cannot use a name server that is no IP address: replace ${shortList(wrong)}`];
 }
 
-/** Nodes read a network's options only from the task's own spec. */
+/** The warnings about options in the older field `Networks`. Nodes read a network's options only from the task's own spec. */
 export function olderNetworksWarnings({ networks = [] }: ServiceSpec): readonly string[] {
   if (networks.every(({ driverOpts }) => driverOpts === undefined)) return [];
   return ["DriverOpts have no effect in the deprecated field Networks: use TaskTemplate.Networks"];
@@ -183,7 +183,7 @@ function invalid(description: string): Error {
   return rpcError("InvalidArgument", description);
 }
 
-/** As Go's %g: an exponent of two digits below 0.0001. */
+/** Formats a number as Go's %g does, with an exponent of two digits below 0.0001. */
 function formatFloat(value: number): string {
   if (value === 0 || Math.abs(value) >= 1e-4) return String(value);
   return value.toExponential().replace(/e([+-])(\d)$/, "e$10$2");

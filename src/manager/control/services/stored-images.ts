@@ -21,10 +21,10 @@ export interface FoundImage {
   readonly createdAt: string;
 }
 
-/** The Engine lacks the build. A deploy's first plan comes before the build, and a dry run builds nothing. */
+/** The choice for a build that the Engine lacks. A deploy's first plan comes before the build, and a dry run builds nothing. */
 export const UNBUILT = "unbuilt";
 
-/** Docker's CLI copies the image's name into this label. */
+/** The label into which Docker's CLI copies the image's name. */
 const IMAGE_LABEL = "com.docker.stack.image";
 
 export type BuildChoice = FoundImage | typeof UNBUILT;
@@ -62,7 +62,7 @@ export function imageOf({ taskTemplate }: ServiceSpec): string {
   return taskTemplate.containerSpec.image;
 }
 
-/** Its value if the service keeps its digest. */
+/** The choice for a service that keeps its digest. */
 export const STORED_DIGEST = "stored digest";
 
 /** The image that a write takes. Undefined leaves it to the spec and to the stored pin. */
@@ -73,7 +73,10 @@ export function losesDigest(stored: ServiceSpec, spec: ServiceSpec): boolean {
   return digest !== undefined && isSameImage(name, spec.taskTemplate.containerSpec.image);
 }
 
-/** After a failed lookup, the spec keeps what the last successful one has found: the digest and its platforms. It also keeps the name of an unchanged build. */
+/**
+ * The spec with its stored digest. After a failed lookup, the spec keeps what the last successful one has found: the
+ * digest and its platforms. It also keeps the name of an unchanged build.
+ */
 export function withStoredDigest(
   choice: ImageChoice,
   stored: ServiceSpec,

@@ -8,7 +8,10 @@ import { secretProblemText } from "../../causes/routes/certificate-causes.ts";
 import { certificateInSecret, tlsSecretOf } from "../../store/queries/route-certificates.ts";
 import type { Snapshot } from "../../store/store.ts";
 
-/** A mistyped name would end the renewals of the present certificate. A service without HTTPS may get its secret later. */
+/**
+ * Refuses an update that names a missing secret. A mistyped name would end the renewals of the present certificate. A
+ * service without HTTPS may get its secret later.
+ */
 export function checkTLSSecret(
   snapshot: Snapshot,
   spec: ServiceSpec,

@@ -22,6 +22,8 @@ import type { Snapshot } from "../../store/store.ts";
 import { hasSamePorts, withCanary } from "./canary-writes.ts";
 
 /**
+ * The service after a user's write.
+ *
  * `written` is the service as in Docker, where each write begins an update and makes the replaced spec the previous one.
  * During an unfinished update, these rules apply instead:
  *
@@ -108,7 +110,10 @@ function needsSameTasks(before: ServiceSpec, after: ServiceSpec): boolean {
   );
 }
 
-/** The update keeps its pace and its count of failures. A rollback keeps a new number of replicas. */
+/**
+ * The service after a write that continues its update. The update keeps its pace and its count of failures. A rollback
+ * keeps a new number of replicas.
+ */
 function continued(before: Service, { spec, registryAuth }: Service): Service {
   const scaled = sameValue(before.spec.mode, spec.mode) ? undefined : { mode: spec.mode };
   const previousSpec =
@@ -116,7 +121,7 @@ function continued(before: Service, { spec, registryAuth }: Service): Service {
   return { ...before, spec, ...defined({ registryAuth, previousSpec }) };
 }
 
-/** A rollback must not bring back a hold that the user has lifted during the update. */
+/** The previous spec without a hold that the user has lifted during the update. A rollback must not bring it back. */
 function withHoldOf(spec: ServiceSpec, previous: ServiceSpec): ServiceSpec {
   if (LABELS.hold.of(spec.labels) !== "false" || LABELS.hold.of(previous.labels) === "false")
     return previous;

@@ -29,7 +29,7 @@ import { byAge, isCompleteJob, slotsOf } from "../slots/slots.ts";
 import { earlierRuns, mayStart } from "./earlier-runs.ts";
 import { allowsOverlap, isBetweenRuns } from "./scheduled-runs.ts";
 
-/** The end of another service's task plans no job again, so a job that waits for one looks this often. */
+/** The interval at which a job looks for the end of another service's task. That end does not plan the job again. */
 const NAMESAKE_LOOK_MS = 500;
 
 /** Plans the tasks of a job. */

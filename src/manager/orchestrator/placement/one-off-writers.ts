@@ -59,7 +59,10 @@ function writersAmong(
   );
 }
 
-/** Both images have to declare their mounts. Within one service, one report about the image is enough. */
+/**
+ * Whether two tasks would write the same stored files. Both images have to declare their mounts. Within one service, one
+ * report about the image is enough.
+ */
 function conflict(snapshot: Snapshot, one: OtherWriter, other: OtherWriter): boolean {
   const [first, second] = [asReplica(one.task), asReplica(other.task)];
   if (nameOf(first, one.mount) !== nameOf(second, other.mount)) return false;

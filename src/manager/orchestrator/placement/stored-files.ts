@@ -8,7 +8,10 @@ import { isTemporaryPath } from "../../../shared/cluster/volumes/temporary-paths
 import { isDeclared, writtenMountsOf } from "../../../shared/cluster/volumes/twin-tasks.ts";
 import { declares } from "./databases.ts";
 
-/** Nodes report an image's `VOLUME`s, so this is empty until the service's first task is prepared. */
+/**
+ * The service's mounts with stored files. Nodes report an image's `VOLUME`s, so this is empty until the first task is
+ * prepared.
+ */
 export function storedMountsOf(service: Service): readonly Mount[] {
   const { taskTemplate, labels } = service.spec;
   return lastingMountsOf(taskTemplate, labels).filter((mount) => declares(service, mount));

@@ -102,7 +102,10 @@ function isOnShare(snapshot: Snapshot, tasks: readonly Task[], mount: Mount): bo
   return tasks.some((task) => isOnSharedStorage(snapshot, task, mount));
 }
 
-/** The services of a release share their mounts by design. A renamed service and its old self are never in the same one. */
+/**
+ * Whether one release has both services. The services of a release share their mounts by design. A renamed service and its
+ * old self are never in the same one.
+ */
 function isOfOneFile(snapshot: Snapshot, { spec }: Service, other: Task): boolean {
   const specs = releasesOf(snapshot, stackOf(spec) ?? "").at(-1)?.specs ?? [];
   return [spec, other.serviceAnnotations].every(({ name }) =>
@@ -110,7 +113,7 @@ function isOfOneFile(snapshot: Snapshot, { spec }: Service, other: Task): boolea
   );
 }
 
-/** A cache may have any number of writers. */
+/** The task's service, unless its files are a cache. A cache may have any number of writers. */
 function guardedServiceOf(snapshot: Snapshot, task: Task): Service | undefined {
   if (writtenMountsOf(task.spec).length === 0) return undefined;
   const service = snapshot.get("service", task.serviceID);
@@ -127,7 +130,7 @@ function comesFirst(snapshot: Snapshot, other: Task, own: Task, service: Service
   return !hasEnded(other) || (isInPhase(other, "exited") && other.jobIteration === undefined);
 }
 
-/** A store from a snapshot may lack the order on which the task has started. */
+/** Whether the task has started, by its status. A store from a snapshot may lack the order on which the task has started. */
 function hasStarted({ status }: Task): boolean {
   return isTaskStateAtLeast(status.state, "starting");
 }

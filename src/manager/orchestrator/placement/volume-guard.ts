@@ -37,7 +37,7 @@ interface Storage {
   readonly source: string;
   readonly isWritten: boolean;
   readonly isShared: boolean;
-  /** Undefined if all nodes reach it, or if the task has no node yet. */
+  /** The node that has the data. Undefined if all nodes reach it, or if the task has no node yet. */
   readonly nodeID: string | undefined;
 }
 
@@ -70,7 +70,10 @@ export function guardStep(
   });
 }
 
-/** Only a prepared task shows whether its image makes it a database, and whether its node shares the files with another. */
+/**
+ * Whether the task has to wait for its node's report about its image. Only a prepared task shows whether its image makes
+ * it a database, and whether its node shares the files with another.
+ */
 function awaitsImage({ snapshot, service }: ServiceContext, task: Task): boolean {
   const mayOverlap = task.slot === undefined && service.isDatabase === true;
   if (isStopFirst(service) && !mayOverlap) return false;
@@ -89,7 +92,7 @@ function mayMeetOriginal({ nodes }: ServiceContext, snapshot: Snapshot, task: Ta
     .some((old) => old.slot === task.slot && !hasEnded(old) && presenceIn(nodes, old) === "absent");
 }
 
-/** Only the time counts in which the task could have started. */
+/** Whether the task has waited long enough for a stopping writer. Only the time counts in which the task could have started. */
 function hasWaitedForWriter(context: ServiceContext, task: Task, other: Task): boolean {
   if (
     !isTaskStateAtLeast(task.status.state, "assigned") ||
@@ -166,14 +169,17 @@ export function mayAwaitWriter(task: Task): boolean {
   return task.desiredState === "ready" && hasMounts(task);
 }
 
-/** A damaged task may lack its container. */
+/** Whether the task has mounts. A damaged task may lack its container. */
 function hasMounts({ spec }: Task): boolean {
   return spec?.containerSpec?.mounts !== undefined;
 }
 
 const stoppingAmong = onceForEach((tasks: readonly Task[]) => tasks.filter(isStoppingWriter));
 
-/** Cluster volumes have their own access modes, and anonymous ones have one user. */
+/**
+ * The storages that the task can share with other tasks. Cluster volumes have their own access modes, and anonymous ones
+ * have one user.
+ */
 const storagesOf = onceForEach((task: Task): readonly Storage[] =>
   (task.spec.containerSpec.mounts ?? [])
     .filter(({ type, source = "" }) => (type === "volume" || type === "bind") && source !== "")

@@ -19,9 +19,9 @@ import { recordedProofOf } from "../updates/proof.ts";
 
 /** Docker's default of `--task-history-limit`. */
 const HISTORY_LIMIT = 5;
-/** A task that fails within this time has hardly served. A default health check needs 90 s to fail. */
+/** The time within which a task's failure counts as a failed start. A default health check needs 90 s to fail. */
 const FAILED_START_MS = 5 * 60_000;
-/** The failed starts among so many last tasks of a slot stay. The newest failure's log may not have arrived yet. */
+/** The number of a slot's last tasks among which failed starts stay. The newest failure's log may not have arrived yet. */
 const RECENT_TASKS = 3;
 
 export interface TaskReaperComponents {
@@ -141,7 +141,10 @@ function mayBeSurplus(change: Extract<Change, { readonly kind: "task" }>): boole
   return object.desiredState !== old.desiredState || hasEnded(object) !== hasEnded(old);
 }
 
-/** The first task of a replica has no origin. A job's may follow an earlier iteration, and a node's an earlier drain. */
+/**
+ * Whether the task's slot may have an earlier task. The first task of a replica has no origin. A job's may follow an
+ * earlier iteration, and a node's an earlier drain.
+ */
 function mayHavePredecessor({ orchestration, jobIteration, slot }: Task): boolean {
   const { origin, canaryPercent } = orchestration ?? {};
   return (
@@ -177,6 +180,8 @@ function planReaping(snapshot: Snapshot, serviceID: string, limit: number): read
 }
 
 /**
+ * The slot's tasks beyond the history's limit.
+ *
  * The limit includes the running task. The newest task is always kept, since it records how the slot ended.
  *
  * The crashes of a bad version must not push out the logs of the versions that have served. So failed starts go first. The

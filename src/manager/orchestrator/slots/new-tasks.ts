@@ -90,7 +90,10 @@ export function restarted(
   return { ...task, orchestration };
 }
 
-/** Clients also continue to wait if the task that they wait for moves before it has run. */
+/**
+ * Whether clients wait for the task's successor. They continue to wait if the task that they wait for moves before it has
+ * run.
+ */
 function isAwaitedAfter(task: Task): boolean {
   const hasRun = isTaskStateAtLeast(task.status.state, "running");
   return hasRun ? clientsAwaitSuccessor(task) : task.orchestration?.isAwaited === true;

@@ -5,10 +5,13 @@ import type { Orchestration, Task } from "../../../shared/cluster/objects.ts";
 import { slotsOf } from "./slots.ts";
 import { hasFailed } from "./task-end.ts";
 
-/** A task that lives this long ends a series of failures. */
+/** The lifetime with which a task ends a series of failures. */
 const SERIES_END_MS = 10 * 60_000;
 
-/** A task has recovered from the failures before it when it has lived this long, and twice as long as the last one. */
+/**
+ * The least lifetime with which a task has recovered from the failures before it. It also has to live twice as long as the
+ * last one.
+ */
 const RECOVERY_MS_MIN = 30_000;
 
 type Counts = Pick<Orchestration, "restartCount" | "failures" | "restarts">;
@@ -18,7 +21,7 @@ export function restartsOfTask({ orchestration }: Task): number {
   return orchestration?.restartCount ?? 0;
 }
 
-/** The sum over the slots of one service. It falls when the service is updated or shrinks. */
+/** The restarts in all of the slots of one service. It falls when the service is updated or shrinks. */
 export function restartsOfService(tasks: readonly Task[]): number {
   return slotsOf(tasks).reduce((sum, slot) => sum + restartsOfTask(slot.tasks.at(-1) as Task), 0);
 }

@@ -4,7 +4,7 @@ import type { Task, TaskSpec } from "../../../shared/cluster/objects.ts";
 import { targetPortsOf } from "../../../shared/cluster/ports/target-ports.ts";
 import { shouldRestart } from "./restart-policy.ts";
 
-/** A program that exits with 0 and has such a restart delay is meant to run periodically. */
+/** The least restart delay with which a program that exits with 0 counts as periodic. */
 const PERIOD_MS_MIN = 60_000;
 
 /**
@@ -16,7 +16,7 @@ const PERIOD_MS_MIN = 60_000;
  */
 export type TaskEnd = "failure" | "period" | "exit" | "stop";
 
-/** Undefined until the task's node has reported an end. */
+/** The meaning of the task's end. Undefined until its node has reported one. */
 export function endOf(task: Task): TaskEnd | undefined {
   const { state, interrupted, findings } = task.status;
   if (interrupted === true || state === "shutdown") return "stop";

@@ -46,7 +46,10 @@ export function waitingTasks(snapshot: Snapshot, service: Service) {
   return deferred.length === 0 ? undefined : { isUpdate, tasks: deferred };
 }
 
-/** Only tasks of the present spec count, so that an update follows those of its dependencies. */
+/**
+ * Whether the service is ready, or why it is not. Only tasks of the present spec count, so that an update follows those of
+ * its dependencies.
+ */
 function stateOf(snapshot: Snapshot, service: Service) {
   if (service.jobStatus?.isSkipped) return "ready";
   const { mode, taskTemplate } = service.spec;
@@ -74,7 +77,7 @@ function stateOf(snapshot: Snapshot, service: Service) {
   return mustComplete ? "incomplete" : "not-running";
 }
 
-/** For a job: whether the task is of its present iteration. */
+/** Whether the task has the service's present spec. For a job, whether it is of the present iteration. */
 export function isOfLatestSpec(snapshot: Snapshot, service: Service, task: Task): boolean {
   if (service.jobStatus !== undefined) return task.jobIteration === service.jobStatus.jobIteration;
   return !isTaskDirty(service, task, snapshot.get("node", task.nodeID ?? ""));

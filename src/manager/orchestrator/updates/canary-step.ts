@@ -31,7 +31,10 @@ import { isOverdue, portsToAwait } from "./awaited-ports.ts";
 import { proofOf } from "./proof.ts";
 import { afterFailure, begun, pausedFor, resumed } from "./update-status.ts";
 
-/** After the wait a canary becomes the update's first replacement. After a rollback it stops. */
+/**
+ * Ends the tasks' role as canaries. After the wait a canary becomes the update's first replacement. After a rollback it
+ * stops.
+ */
 export function releaseStep(context: ServiceContext, tasks: readonly Task[]): readonly Task[] {
   return changedTasks(tasks, (task): Task => {
     if (!isCanary(task) || !isWanted(task)) return task;
@@ -45,7 +48,7 @@ export interface CanaryInit {
   readonly wait: CanaryWait;
   /** The tasks of the stable version, as planned. */
   readonly stable: readonly Task[];
-  /** Includes the ended canaries. */
+  /** The canaries, the ended ones included. */
   readonly canaries: readonly Task[];
   readonly rules: PlacementRules;
 }
@@ -69,7 +72,10 @@ export function canaryStep(stored: ServiceContext, init: CanaryInit): Planned {
   };
 }
 
-/** A canary is monitored for as long as it waits. It is the only new task, so one failure has the ratio 1. */
+/**
+ * The service after the judgement of its canary. A canary is monitored for as long as it waits. It is the only new task,
+ * so one failure has the ratio 1.
+ */
 function judged(context: ServiceContext, canaries: readonly Task[]): Service {
   const { service } = context;
   const { failureAction, maxFailureRatio = 0 } = configOf(service);
@@ -81,7 +87,10 @@ function judged(context: ServiceContext, canaries: readonly Task[]): Service {
   return failed === undefined ? service : afterFailure(context, begun(context), failed);
 }
 
-/** A pause for a canary that does not listen is no failure, so that canary continues. */
+/**
+ * Whether a canary's failure has paused the update. A pause for a canary that does not listen is no failure, so that
+ * canary continues.
+ */
 function hasCanaryFailed({ updateStatus }: Service): boolean {
   return updateStatus?.state === "paused" && updateStatus.awaitedTask === undefined;
 }
@@ -90,7 +99,7 @@ function hasFailedEarly(context: ServiceContext, task: Task): boolean {
   return proofOf(context, { tasks: [task], wanted: [task] }).kind === "failed";
 }
 
-/** A canary needs no handover, because the stable tasks take its share. */
+/** Whether the canary may keep running. A canary needs no handover, because the stable tasks take its share. */
 function mayContinue(context: ServiceContext, task: Task, { mustLeave }: PlacementRules): boolean {
   if (!hasTasks(context.service) || isDirty(context, task) || mustLeave(task)) return false;
   if (phaseOf(task) === "exited") return !isRestartDelayOver(context, task);
@@ -101,7 +110,7 @@ function hasTasks(service: Service): boolean {
   return service.spec.mode.replicated?.replicas !== 0 && !isHeldPrepared(service);
 }
 
-/** `known` are the canaries before this plan has stopped any. */
+/** The canary to start, if one is needed. `known` are the canaries before this plan has stopped any. */
 function nextCanary(
   context: ServiceContext,
   stable: readonly Task[],

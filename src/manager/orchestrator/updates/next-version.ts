@@ -34,7 +34,7 @@ export type Occasion =
   /** The slot has no task, as after scaling or on a new node. */
   | { readonly kind: "vacancy"; readonly slotOrNode: SlotOrNode };
 
-/** A slot whose version has failed this often in a row has nothing to lose. */
+/** The number of failures in a row after which a slot has nothing to lose by another version. */
 const CRASH_LOOP_FAILURES = 3;
 
 /**
@@ -60,7 +60,10 @@ export function nextVersionOf(context: ServiceContext, occasion: Occasion): Task
   return { spec, specVersion, ...defined({ endpoint }) };
 }
 
-/** While a canary waits, the slots are planned as if the stable version were the latest. Only the canary has its turn. */
+/**
+ * The service as its slots are planned. While a canary waits, the slots are planned as if the stable version were the
+ * latest. Only the canary has its turn.
+ */
 export function stableService(
   service: Service,
   { stableSpec, stableVersion: specVersion }: CanaryWait,
@@ -102,7 +105,10 @@ function stableVersion(context: ServiceContext, slotOrNode: SlotOrNode): TaskVer
   return isAllowed ? stable : undefined;
 }
 
-/** An earlier version must not open data that the latest one has migrated. A removed replica leaves no record of that. */
+/**
+ * Whether the latest version may have written the slot's data. An earlier version must not open data that the latest one
+ * has migrated. A removed replica leaves no record of that.
+ */
 function mayHaveNewerData(context: ServiceContext, slotOrNode: SlotOrNode): boolean {
   if ("slot" in slotOrNode) return true;
   const hasStarted = ({ serviceID, status }: Task) =>
@@ -151,7 +157,10 @@ function previousVersion(
   );
 }
 
-/** Users may remove the networks, secrets and configs that only an earlier version needs. */
+/**
+ * Whether a task of this version can still start. Users may remove the networks, secrets and configs that only an earlier
+ * version needs.
+ */
 function canStart({ snapshot, service }: ServiceContext, { spec }: TaskVersion): boolean {
   return (
     missingNetwork(snapshot, { ...service.spec, taskTemplate: spec }) === undefined &&

@@ -108,7 +108,10 @@ export function countsFailures(service: Service): boolean {
   return isUnderWay(service.updateStatus) && configOf(service).failureAction !== "continue";
 }
 
-/** An update monitors a task until its next step at least, as Docker does. The delay does not count for a rebalancing, or for finished work. */
+/**
+ * The task's monitoring time. An update monitors a task until its next step at least, as Docker does. The delay does not
+ * count for a rebalancing, or for finished work.
+ */
 export function monitorMsOf(service: Service, task: Task): number {
   const { monitor, delay = 0 } = configOf(service);
   const monitorMs = monitor === undefined ? DEFAULT_MONITOR_MS : millisecondsOf(monitor);
@@ -190,7 +193,7 @@ export function worksEverywhere(snapshot: Snapshot, service: Service, nowMs: num
   return tasks.some(isOldEnough) && tasks.every(works);
 }
 
-/** A slot that has ended, or that waits for its next period, is judged by its last run. */
+/** The tasks by which the slot is judged. A slot that has ended, or that waits for its next period, is judged by its last run. */
 function decidingTasksOf(service: Service, slot: Slot): readonly Task[] {
   if (isEndedByPolicy(slot, service)) return slot.tasks.slice(-1);
   const waits =

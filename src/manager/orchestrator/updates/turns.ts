@@ -63,7 +63,10 @@ function wasLastAttempt(context: ServiceOnNodes, task: Task): boolean {
   return hasExited && !isDirty(context, task) && !shouldRestart(task);
 }
 
-/** A later or resumed update tries the slot again. Otherwise each repeated deploy would cost one more slot. */
+/**
+ * Whether the slot gets another attempt. A later or resumed update tries the slot again. Otherwise each repeated deploy
+ * would cost one more slot.
+ */
 function isTriedAgain(
   { specVersion, updateStatus }: Service,
   last: Task,
@@ -108,7 +111,10 @@ export function stoppedAtTurn(context: SlotContext, { wanted }: Slot): readonly 
   return needless.filter((task) => !mayReclaimSlotIn(context, task));
 }
 
-/** An update must not separate a task from the data for which it has just waited, unless a constraint requires that. */
+/**
+ * Whether the replacement stays on the task's node. An update must not separate a task from the data for which it has just
+ * waited, unless a constraint requires that.
+ */
 function keepsHome({ nodes, service }: ServiceContext, task: Task): boolean {
   const node = nodes.get(task.nodeID ?? "");
   if (node === undefined || presenceIn(nodes, task) === "absent") return false;
@@ -128,7 +134,7 @@ function stopsAtOnce({ nodes }: ServiceContext, task: Task, wanted: readonly Tas
 }
 
 /**
- * With start-first, the old tasks that can stop at once. These are tasks that no node takes, and tasks that start beside a
+ * The old tasks that can stop at once with start-first. These are tasks that no node takes, and tasks that start beside a
  * serving one. The replacement may need their room, or the volume of a task without a node.
  */
 function supersededEarly({ nodes, rules }: SlotContext, wanted: readonly Task[]): readonly Task[] {

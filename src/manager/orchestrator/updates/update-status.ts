@@ -24,7 +24,7 @@ import { countsFailures, hasRecovered, isProvenByCheck, proofOf } from "./proof.
 import { withReleaseDefaults } from "./release-defaults.ts";
 import { isOutdated } from "./turns.ts";
 
-/** An update pauses after this if it needs a node whose daemon or Engine is away while its task continues. */
+/** The time after which an update pauses if it needs a node whose daemon or Engine is away while its task continues. */
 const STALL_MS_MAX = 60_000;
 
 export interface Verdict {
@@ -38,7 +38,7 @@ interface Progress {
   readonly outdated: readonly Slot[];
 }
 
-/** `hasVacancies` means that the service gets further slots in this plan. */
+/** Judges the update by its slots. `hasVacancies` means that the service gets further slots in this plan. */
 export function judgeUpdate(
   stored: ServiceContext,
   slots: readonly Slot[],
@@ -167,7 +167,7 @@ function errorOf({ status: { err, state, unhealthy } }: Task): string {
   return unhealthy === true ? "the new task is unhealthy" : `the new task has ended as ${state}`;
 }
 
-/** Docker's text. */
+/** Docker's words for the task that has failed an update. */
 function dueToFailureOf({ id }: Task): string {
   return `due to failure or early termination of task ${id}`;
 }

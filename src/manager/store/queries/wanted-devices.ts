@@ -8,11 +8,14 @@ import { containerOptionsOf } from "../../../shared/cluster/tasks/container-labe
 import { soughtPathsOf } from "../../../shared/cluster/volumes/project-mounts.ts";
 import type { Snapshot } from "../store.ts";
 
-/** The answers must fit into a node's description. A node finds out about further devices when a task starts. */
+/**
+ * The number of devices and paths that nodes look for, so that the answers fit into a node's description. A node finds out
+ * about further devices when a task starts.
+ */
 const WANTED_MAX = 128;
-/** Nodes do not look for a longer path. */
+/** The length of a path that nodes look for. */
 const LENGTH_MAX = 200;
-/** Only /dev is sure to answer at once. Other file systems may hang. */
+/** The devices that nodes look for. Only /dev is sure to answer at once. Other file systems may hang. */
 const IN_DEV = /^\/dev\/[!-~]{1,195}$/;
 
 /** The paths of a task's devices that nodes can look for. */
@@ -22,7 +25,7 @@ export function devicePathsOf({ containerSpec }: TaskSpec): readonly string[] {
     .filter((path) => IN_DEV.test(path) && !path.includes("/../"));
 }
 
-/** With the paths that it seeks. A damaged service may lack its container. */
+/** The paths of a service's devices, and the paths that it seeks. A damaged service may lack its container. */
 export function devicePathsOfService({ spec }: Service): readonly string[] {
   const container = spec?.taskTemplate?.containerSpec;
   if (container === undefined) return [];
@@ -30,7 +33,7 @@ export function devicePathsOfService({ spec }: Service): readonly string[] {
   return [...devicePathsOf(spec.taskTemplate), ...sought.filter((it) => it.length <= LENGTH_MAX)];
 }
 
-/** Sorted, the devices first. */
+/** The paths that all nodes look for, sorted, the devices first. */
 export function wantedDevices(snapshot: Snapshot): readonly string[] {
   return wantedBy(snapshot.list("service"));
 }

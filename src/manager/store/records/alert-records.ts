@@ -5,7 +5,7 @@ import { contentOf, HIDDEN_PREFIX, putRecord, recordID } from "./hidden-secrets.
 const SETTINGS = `${HIDDEN_PREFIX}notify`;
 const STATE = `${HIDDEN_PREFIX}alerts`;
 
-/** Writer: api. */
+/** The URLs of `weft notify`. Writer: api. */
 export interface NotifySettings {
   readonly receiver?: {
     readonly url: string;
@@ -15,9 +15,9 @@ export interface NotifySettings {
   readonly heartbeat?: string;
 }
 
-/** Writer: the leader's notifier. Times are milliseconds since 1970. */
+/** The followed problems and the unsent messages. Writer: the leader's notifier. Times are milliseconds since 1970. */
 export interface AlertState {
-  /** That of the receiver. Another receiver begins with a new state. */
+  /** The time at which the receiver was set. Another receiver begins with a new state. */
   readonly sinceMs: number;
   readonly episodes: readonly Episode[];
   /** The keys of the failed releases that have a message. */
@@ -32,7 +32,7 @@ export interface AlertState {
 export interface Episode {
   readonly problem: Problem;
   readonly sinceMs: number;
-  /** Present while the problem is not seen. */
+  /** The time since which the problem has not been seen. Absent while it lasts. */
   readonly absentSinceMs?: number;
   /** Whether the receiver knows of it, with the severity in `problem`. */
   readonly isPosted: boolean;
@@ -75,7 +75,7 @@ export function notifySettingsIn(snapshot: Snapshot): NotifySettings {
   return secret === undefined ? {} : contentOf(secret);
 }
 
-/** Without a receiver, the state ends too. */
+/** Stores the settings. Without a receiver, the state ends too. */
 export function putNotifySettings(tx: Transaction, settings: NotifySettings): void {
   putRecord(tx, SETTINGS, settings);
   if (settings.receiver === undefined) tx.delete("secret", recordID(STATE));

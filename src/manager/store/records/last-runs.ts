@@ -2,10 +2,10 @@
 import type { Snapshot, Transaction } from "../store.ts";
 import { contentOf, HIDDEN_PREFIX, putRecord, recordID } from "./hidden-secrets.ts";
 
-/** Writer: releases, from the tasks' states. */
+/** The image that has last run on one service's stored files. Writer: releases, from the tasks' states. */
 export interface LastRun {
   readonly service: string;
-  /** As in the container's spec. */
+  /** The image's name, as in the container's spec. */
   readonly image: string;
   /** The content of a pinned image. */
   readonly content?: string;

@@ -14,18 +14,18 @@ import { type Snapshot, type Transaction } from "../store.ts";
 import { contentOf, HIDDEN_PREFIX, putRecord, recordID } from "./hidden-secrets.ts";
 
 const PREFIX = `${HIDDEN_PREFIX}release~`;
-/** The releases of a stack that the store keeps. The last good one stays in addition. */
+/** The number of a stack's releases that the store keeps. The last good one stays in addition. */
 export const RELEASES_KEPT = 10;
 
-/** Writer: a deploy or a rollback creates it, and the leader's release keeper gives it its result. */
+/** One release of a stack. Writer: a deploy or a rollback creates it, and the leader's release keeper gives it its result. */
 export interface Release extends ReleaseOrigin {
   readonly stack: string;
-  /** From 1 for each stack. Release 0 is the stack as other commands had deployed it before. */
+  /** The release's number, from 1 for each stack. Release 0 is the stack as other commands had deployed it before. */
   readonly number: number;
   readonly createdAt: string;
   /** The services of the files as the store had them after this release, the unchanged ones included. */
   readonly specs: readonly ServiceSpec[];
-  /** By the service's name. */
+  /** The choices of each service, by the service's name. */
   readonly choices: Readonly<Record<string, readonly Choice[]>>;
   readonly state: ReleaseState;
   /** Only in a stack's last release: the services whose present version has not worked yet, with the last one that has. */
@@ -50,7 +50,7 @@ export interface ReleaseOrigin {
   readonly repeats?: number;
 }
 
-/** Each state but `under way` is final. */
+/** How far a release is. Each state but `under way` is final. */
 export type ReleaseState =
   | {
       readonly kind: "under way";
@@ -93,7 +93,7 @@ export interface ServiceChange {
 
 export interface Failure {
   readonly service: string;
-  /** As "it has failed 3 times in a row". */
+  /** The reason, as "it has failed 3 times in a row". */
   readonly reason: string;
   /** The task that has failed last. */
   readonly task?: { readonly id: string; readonly error: string };
@@ -125,12 +125,12 @@ export function releasesIn(snapshot: Snapshot): ReadonlyMap<string, readonly Rel
   return releasesAmong(snapshot.list("secret"));
 }
 
-/** The oldest comes first. */
+/** The kept releases of the stack. The oldest comes first. */
 export function releasesOf(snapshot: Snapshot, stack: string): readonly Release[] {
   return releasesIn(snapshot).get(stack) ?? [];
 }
 
-/** Undefined once the release has its result. */
+/** The writes that undo the release. Undefined once the release has its result. */
 export function wayBackOf({ state }: Release): WayBack | undefined {
   return state.kind === "under way" ? state.way : undefined;
 }
@@ -185,7 +185,7 @@ export function isReleaseRecord({ spec }: Pick<Secret, "spec">): boolean {
   return spec.name.startsWith(PREFIX);
 }
 
-/** Also deletes the stack's releases that are no longer kept. */
+/** Stores the release, and deletes the stack's releases that are no longer kept. */
 export function putRelease(tx: Transaction, release: Release): void {
   putRecord(tx, nameOf(release), release);
   const releases = releasesOf(tx, release.stack);
@@ -209,7 +209,10 @@ const releasesAmong = onceForEach((secrets: readonly Secret[]) => {
   );
 });
 
-/** Release 0.9.0 keeps the way back in a release with a result, and its undo puts services on hold. */
+/**
+ * The release in today's form. Release 0.9.0 keeps the way back in a release with a result, and its undo puts services on
+ * hold.
+ */
 const migrated = onceForEach((content: object): Release => {
   const release = content as Release;
   if (release.state.kind === "under way" || release.state.kind === "replaced") return release;
@@ -219,7 +222,10 @@ const migrated = onceForEach((content: object): Release => {
   return { ...release, state: { ...state, stayed }, ...defined({ unproven: way?.services }) };
 });
 
-/** Several projects may deploy into one stack. Releases of one project have the same files, or a service in common. */
+/**
+ * Whether two releases belong to one project. Several projects may deploy into one stack. Releases of one project have the
+ * same files, or a service in common.
+ */
 export function isOfSameProject(one: Release, other: Release): boolean {
   const isFirstState = one.number === 0 || other.number === 0;
   if (isFirstState || sameValue(one.files.toSorted(), other.files.toSorted())) return true;

@@ -13,7 +13,7 @@ export interface StackVolumes {
   readonly external: readonly string[];
 }
 
-/** By the stack's name. */
+/** The volumes of the removed stacks, by the stack's name. */
 export function removedStacksIn(snapshot: Snapshot): ReadonlyMap<string, StackVolumes> {
   const records = snapshot.list("secret").filter(({ spec }) => spec.name.startsWith(PREFIX));
   return new Map(

@@ -22,7 +22,7 @@ export class LeavingVersions {
   readonly #clock: Clock;
   readonly #onEnd: () => void;
   #last: AppliedMesh | undefined;
-  /** The oldest first. */
+  /** The versions that are leaving, the oldest first. */
   readonly #departures = new Set<Departure>();
 
   constructor(clock: Clock, onEnd: () => void) {

@@ -21,13 +21,16 @@ import { reservedKeys } from "../keeper-link.ts";
 import { LeavingVersions } from "./leaving-versions.ts";
 import { NO_ROUTES, proxyView, routedServices, routesWithoutAddress } from "./proxy-view.ts";
 
-/** The node confirms a revision after this time although its proxy hangs. A drain still waits for the proxy's connections. */
+/**
+ * The time after which the node confirms a revision although its proxy hangs. A drain still waits for the proxy's
+ * connections.
+ */
 export const PROXY_MS_MAX = 3_000;
-/** Metrics and the page go without the proxy's counts after this time. */
+/** The time for the proxy's counts. After it, metrics and the page go without them. */
 const COUNTS_MS_MAX = 1_000;
 /** The pauses before a look for failing routes. Requests to new tasks count from the first look on. */
 const LOOK_MS = { afterChange: 1_000, steady: 10_000 } as const;
-/** The node's description has a size limit. Further problems, names and characters are left out. */
+/** The number of problems, names and characters that the node reports, because its description has a size limit. */
 const REPORTED_MAX = { problems: 32, hosts: 3, characters: 300 } as const;
 
 export interface ProxyLinkComponents {
@@ -69,13 +72,13 @@ export class ProxyLink {
     });
   }
 
-  /** The proxy keeps serving. */
+  /** Stops following the mesh. The proxy keeps serving. */
   async stop(): Promise<void> {
     await this.#end();
     await this.#components.proxy.stop();
   }
 
-  /** The node leaves the cluster. */
+  /** Ends the proxy, when the node leaves the cluster. */
   async remove(): Promise<void> {
     await this.#end();
     await this.#components.proxy.remove().catch((error: unknown) => {
@@ -83,7 +86,7 @@ export class ProxyLink {
     });
   }
 
-  /** By service ID. Undefined if the node has no route, or its proxy does not answer. */
+  /** The proxy's counts, by service ID. Undefined if the node has no route, or its proxy does not answer. */
   async counts(): Promise<ReadonlyMap<string, RouteCounts> | undefined> {
     const { proxy, clock, log } = this.#components;
     if ((this.#view ?? NO_ROUTES) === NO_ROUTES) return undefined;
@@ -170,7 +173,10 @@ export class ProxyLink {
     if (!isDeepStrictEqual(found, facts.now.failingRoutes)) facts.set("failingRoutes", found);
   }
 
-  /** Reads them only if a route names one, because the kernel lists all links for that. */
+  /**
+   * The addresses of the host's interfaces. They are read only if a route names an interface, because the kernel lists all
+   * links for that.
+   */
   #interfacesFor({ view }: AppliedMesh): InterfaceAddresses {
     const { publishDefault } = this.#components;
     const isNamed = routedServices(view).some(({ http }) =>

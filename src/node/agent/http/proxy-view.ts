@@ -29,7 +29,7 @@ import type { ProxyRoute, ProxyServer, ProxyTLS, ProxyView } from "../../proxy/p
 import type { AppliedMesh } from "../facts.ts";
 import { bindingOf, withFloating } from "../mesh/bound-addresses.ts";
 
-/** The host's own processes may always connect, as to a published port. */
+/** The networks of the host's own processes. These may always connect, as to a published port. */
 const LOOPBACK = ["127.0.0.0/8", "::1"];
 
 export const NO_ROUTES: ProxyView = { ports: {}, routes: [] };
@@ -48,7 +48,10 @@ export interface ProxyFacts {
 /** A service with one of its routes. */
 export type RoutedService = MeshService & { readonly http: HttpRoute };
 
-/** Sorted by ID, so that all nodes prefer the same one of two stored services with the same route. */
+/**
+ * The services with routes. They are sorted by ID, so that all nodes prefer the same one of two stored services with the
+ * same route.
+ */
 export const routedServices = onceForEach(({ services }: MeshView): readonly RoutedService[] =>
   services
     .filter(({ routes }) => routes !== undefined)
@@ -88,7 +91,7 @@ export function routesWithoutAddress(facts: ProxyFacts): readonly ProxyProblem[]
   });
 }
 
-/** The keeper still has a port for a moment after its service has given it up. */
+/** Whether the proxy may listen at the port. The keeper still has a port for a moment after its service has given it up. */
 function isFree(port: number, { applied, reservedPorts }: ProxyFacts): boolean {
   const isPublished = ({ ports, keptFromProxy }: MeshService) =>
     keptFromProxy?.includes(port) === true ||
@@ -130,7 +133,10 @@ function boundToOf({ http, floating }: RoutedService, { publishDefault }: ProxyF
   return boundTo && withFloating(boundTo, floating);
 }
 
-/** The oldest version comes first, so each step of an update moves browsers only towards the new one. */
+/**
+ * The service's tasks as the proxy's servers. The oldest version comes first, so each step of an update moves browsers
+ * only towards the new one.
+ */
 function serversOf(service: RoutedService, facts: ProxyFacts): readonly ProxyServer[] {
   const { http, balance } = service;
   const { view } = facts.applied;
@@ -182,7 +188,7 @@ function oneOfEachVersion(
   return new Set(chosen);
 }
 
-/** The kernel has no route to the tasks of other nodes. */
+/** The indexes of the mesh's nodes. The kernel has no route to the tasks of other nodes. */
 const membersOf = onceForEach(
   ({ self, peers }: MeshView) => new Set([self, ...peers].map(({ index }) => index)),
 );

@@ -33,16 +33,16 @@ export interface NameSet
 
 /** The DNS zone for clients outside of containers. */
 export interface ZoneInit {
-  /** As "weft". */
+  /** The zone's name, as "weft". */
   readonly zone: string;
-  /** `address:port`. Empty to answer nowhere. */
+  /** The addresses to listen on, as `address:port`. Empty to answer nowhere. */
   readonly listen: readonly string[];
 }
 
-/** Not on public addresses. The daemon's options name others. */
+/** The default zone, which answers on no public address. The daemon's options name others. */
 export const DEFAULT_ZONE: ZoneInit = { zone: "weft", listen: ["127.0.0.1:9353"] };
 
-/** The same network gives the same names. */
+/** The names of a network. The same network gives the same object. */
 export const networkNames = onceForEach(namesOfNetwork);
 
 function namesOfNetwork(network: OverlayNetwork): NameSet {
@@ -59,7 +59,7 @@ function namesOfNetwork(network: OverlayNetwork): NameSet {
 }
 
 const ZONE_SET = "outside";
-/** All answering nodes as one host. */
+/** The name of all answering nodes as one host. */
 const ALL_NODES = "all.nodes";
 
 export function zoneNames(
@@ -78,7 +78,10 @@ export function zoneNames(
 
 // ---- in a network ------------------------------------------------------------------------------
 
-/** A service with more endpoints has their names in several groups: a group is sent whole when one name changes. */
+/**
+ * The number of endpoints in one group of names. A larger service has several, because a group is sent whole when one name
+ * changes.
+ */
 const ENDPOINTS_PER_GROUP_MAX = 1_000;
 
 const overlayServiceGroups = onceForEach((service: MeshService): readonly NameGroup[] => {
@@ -151,8 +154,8 @@ const containerGroup = onceForEach(
 );
 
 /**
- * A starting task's name already resolves, because the task may wait for its own peers. A draining task's name exists but
- * has no address. A suspect keeps its address, because its peers may still reach it.
+ * The names of one task. A starting task's name already resolves, because the task may wait for its own peers. A draining
+ * task's name exists but has no address. A suspect keeps its address, because its peers may still reach it.
  */
 function endpointEntry(endpoint: MeshEndpoint): NameEntry {
   const { taskName = "", aliases = [], state, suspect } = endpoint;
@@ -183,7 +186,10 @@ function allNodesGroup(nodes: readonly MeshNode[]): NameGroup {
   return { id: "all nodes", entries: [{ names: [ALL_NODES], hosts: hosts.toSorted() }] };
 }
 
-/** A service in the mesh is at every node. A service in host mode is where its live tasks are. */
+/**
+ * The names of a service with published ports. A service in the mesh is at every node. A service in host mode is where its
+ * live tasks are.
+ */
 const publishedGroup = onceForEach((service: MeshService): NameGroup => {
   const { serviceID, serviceName, ports, published = [] } = service;
   const own = [...new Set(published.map(({ nodeIndex }) => nodeName(nodeIndex)))];
@@ -237,7 +243,10 @@ const limitedGroupsAt = onceForEach((nodes: readonly MeshNode[]) =>
   onceForEach((service: MeshService) => limitedGroup(service, nodes)),
 );
 
-/** Each port has hosts of its own, with the addresses at which nodes answer it. */
+/**
+ * The names of a service whose ports answer only at some addresses. Each port has hosts of its own, with the addresses at
+ * which nodes answer it.
+ */
 function limitedGroup(service: MeshService, nodes: readonly MeshNode[]): NameGroup {
   const { serviceID, serviceName, ports, published = [] } = service;
   const name = serviceName.toLowerCase();
@@ -291,7 +300,7 @@ function addressesOfAll(
   return [...new Set(any)];
 }
 
-/** Leaves out names that DNS does not allow. */
+/** The names in lower case, without those that DNS does not allow. */
 function lower(names: readonly string[]): readonly string[] {
   const plain = names.map((name) => name.toLowerCase().replace(/\.$/, ""));
   return [...new Set(plain)].filter(isDomainName);

@@ -10,12 +10,12 @@ import type { NameGroup } from "../../keeper/dns/name-sets.ts";
 import type { KeeperClient } from "../../keeper/protocol.ts";
 import type { NameSet } from "./answered-names.ts";
 
-/** Names and addresses in one message: some hundred kilobytes. */
+/** The number of names and addresses in one message: some hundred kilobytes. */
 const WEIGHT_PER_MESSAGE_MAX = 4_000;
 
 /** A set as the keeper has it. */
 interface Published {
-  /** The same object as it was given: most of thousands of sets do not change from one time to the next. */
+  /** The set as it was given. Most of thousands of sets do not change from one time to the next. */
   readonly source: NameSet;
   readonly frame: Frame;
   readonly revision: string;
@@ -35,7 +35,7 @@ interface SetChange {
 export class NamePublisher {
   readonly #keeper: KeeperClient;
   readonly #log: Logger;
-  /** By the set's ID. */
+  /** The sets that the keeper has, by their IDs. */
   readonly #published = new Map<string, Published>();
   /** IDs of all sets that the keeper has. */
   #kept: readonly string[] | undefined;
@@ -48,7 +48,7 @@ export class NamePublisher {
     this.#log = log;
   }
 
-  /** The keeper may have been replaced: the next time it gets everything. */
+  /** Forgets what the keeper has, because it may have been replaced. The next time it gets everything. */
   forget(): void {
     this.#published.clear();
     this.#kept = undefined;
@@ -147,7 +147,7 @@ export class NamePublisher {
   }
 }
 
-/** Most groups are the same object as before. */
+/** Whether a group is unchanged. Most groups are the same object as before. */
 function isSame(before: NameGroup | undefined, after: NameGroup): boolean {
   return before === after || isDeepStrictEqual(before, after);
 }

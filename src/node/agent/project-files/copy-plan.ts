@@ -14,15 +14,15 @@ export type Found = ReadonlyMap<string, Content>;
 export interface CopyPlan {
   /** The paths that the release changes, and that the program has made or changed too. The plan leaves them alone. */
   readonly conflicts: readonly string[];
-  /** A directory follows its content. It stays if the program has files in it. */
+  /** The paths to remove. A directory follows its content. It stays if the program has files in it. */
   readonly removals: readonly string[];
-  /** A directory precedes its content. */
+  /** The entries to write. A directory precedes its content. */
   readonly writes: readonly PackEntry[];
   /** The files that only get another mode. */
   readonly modes: readonly { readonly path: string; readonly mode: number }[];
 }
 
-/** A mount leaves such a file behind, and it has nothing to lose. */
+/** The content of an empty file. A mount leaves such a file behind, and it has nothing to lose. */
 export const EMPTY_FILE = fileContent(Buffer.of());
 
 export function fileContent(data: Uint8Array): Content {

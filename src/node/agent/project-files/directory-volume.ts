@@ -11,9 +11,9 @@ import { OpenTree } from "./open-tree.ts";
 
 /** The mode of a volume that the Engine has just made. */
 const ENGINES_MODE = 0o755;
-/** A search ends after this many names. The directory then counts as having files of the program. */
+/** The number of names after which a search ends. The directory then counts as having files of the program. */
 const SEARCHED_MAX = 5_000;
-/** The record keeps this many earlier contents. After a restore, an older one counts as the program's. */
+/** The number of earlier contents in the record. After a restore, an older one counts as the program's. */
 const EARLIER_MAX = 5_000;
 
 /** Files of a project. `owner` gets those that other users cannot read. */
@@ -26,7 +26,7 @@ export interface Pack {
 export interface Delivery {
   readonly service: string;
   readonly tracked: Pack;
-  /** Only a new volume gets these files and directories. */
+  /** The files and directories that only a new volume gets. */
   readonly untracked: Pack;
   readonly layout: Layout;
   /** The owner of a volume that the Engine has just made. */
@@ -64,8 +64,8 @@ export class DirectoryVolume {
   }
 
   /**
-   * Copies nothing if it resolves with conflicts. A volume that has files and no record has moved here, or was restored here.
-   * It keeps them all, and gets the missing ones.
+   * Copies the files into the volume. It copies nothing if it resolves with conflicts. A volume that has files and no
+   * record has moved here, or was restored here. It keeps them all, and gets the missing ones.
    */
   async copy(delivery: Delivery): Promise<readonly string[]> {
     const { service, tracked, untracked } = delivery;
@@ -87,7 +87,10 @@ export class DirectoryVolume {
     return [];
   }
 
-  /** A snapshot has the tracked files of its time. The record takes them for the last copy, so the next task brings its own. */
+  /**
+   * Notes that a restore has replaced the volume's files. A snapshot has the tracked files of its time. The record takes
+   * them for the last copy, so the next task brings its own.
+   */
   async noteRestore(): Promise<void> {
     const record = readRecord(this.#path);
     if (record === undefined) return;
@@ -102,7 +105,7 @@ export class DirectoryVolume {
     await writeRecord(this.#path, { ...record, files, services: {} });
   }
 
-  /** Empty directories are no files. */
+  /** Whether the volume has no files. Empty directories do not count. */
   async #hasNoFiles(): Promise<boolean> {
     const paths = ["."];
     for (const path of paths) {
@@ -113,14 +116,14 @@ export class DirectoryVolume {
     return true;
   }
 
-  /** It is written first, so that an interrupted copy continues. */
+  /** The record of a volume that has none. It is written first, so that an interrupted copy continues. */
   async #firstRecord(): Promise<CopyRecord> {
     const record = { ...EMPTY_RECORD, isNew: true };
     await writeRecord(this.#path, record);
     return record;
   }
 
-  /** A user may have prepared the empty volume with an owner or a mode. */
+  /** Gives a new volume its directories, owner and mode. A user may have prepared the empty volume with an owner or a mode. */
   async #lay({ layout, root }: Delivery): Promise<void> {
     const { uid, mode: present } = await stat(this.#path);
     const isPrepared = uid !== root.uid || (present & 0o777) !== ENGINES_MODE;
@@ -166,7 +169,10 @@ function earlierAfter({ files, earlier }: CopyRecord, next: Copied): CopyRecord[
   return [...earlier, ...replaced].slice(-EARLIER_MAX);
 }
 
-/** A restart changes no file. So a service of an earlier release, as in an inactive profile, does not bring its old files back. */
+/**
+ * Whether the service's last task has started with these files. A restart changes no file. So a service of an earlier
+ * release, as in an inactive profile, does not bring its old files back.
+ */
 function hasStartedWith({ services }: CopyRecord, delivery: Delivery): boolean {
   return services[delivery.service] === digestOf(delivery);
 }

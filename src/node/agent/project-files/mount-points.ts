@@ -19,7 +19,7 @@ export function mountsInside<M extends { readonly target: string }>(
   );
 }
 
-/** `root`: the host's path of `outer`. Each name that exists stays as it is. */
+/** Makes the mount points of the mounts in `outer`. `root`: the host's path of `outer`. Each name that exists stays as it is. */
 export async function makeMountPoints(
   root: string,
   outer: Mount,

@@ -10,9 +10,9 @@ import { PACK_BYTES_MAX, type PackEntry } from "../../../shared/cluster/tasks/pa
 import type { FileOwner } from "../../engine/engine.ts";
 import { type Content, fileContent } from "./copy-plan.ts";
 
-/** A file has this name until it is complete. */
+/** The name of a file until it is complete. */
 const UNFINISHED = ".weft-unfinished";
-/** The path is missing, or something else than a directory lies on its way. */
+/** The errors for a path that is missing, or has something else than a directory on its way. */
 const UNREACHED = ["ENOENT", "ENOTDIR", "ELOOP"];
 const { O_RDONLY, O_DIRECTORY, O_NOFOLLOW, O_NONBLOCK } = constants;
 
@@ -23,7 +23,7 @@ export class OpenTree {
     this.#root = root;
   }
 
-  /** Undefined if nothing lies at the path. */
+  /** The content at the path. Undefined if nothing lies there. */
   contentAt(path: string): Promise<Content | undefined> {
     return unless(UNREACHED, () =>
       this.#at(path, async (entry): Promise<Content> => {
@@ -41,7 +41,7 @@ export class OpenTree {
     return (await unless(UNREACHED, () => this.#in(path, (it) => fs.readdir(it)))) ?? [];
   }
 
-  /** Leaves a directory alone that is not empty. */
+  /** Removes the path, unless it is a directory with content. */
   async remove(path: string): Promise<void> {
     await unless([...UNREACHED, "ENOTEMPTY"], () =>
       this.#at(path, async (entry) => {
@@ -51,7 +51,10 @@ export class OpenTree {
     );
   }
 
-  /** A replaced file keeps its owner, because the program may have set that. By default, a new one gets its directory's. */
+  /**
+   * Writes an entry. A replaced file keeps its owner, because the program may have set that. By default, a new one gets
+   * its directory's.
+   */
   async write(entry: PackEntry, owner?: FileOwner): Promise<void> {
     await this.#in(posix.dirname(entry.path), async (directory) => {
       const path = `${directory}/${posix.basename(entry.path)}`;
@@ -83,7 +86,7 @@ export class OpenTree {
     return this.#in(posix.dirname(path), (it) => use(`${it}/${posix.basename(path)}`));
   }
 
-  /** `use` gets a path that stays this directory. */
+  /** Opens a directory, and calls `use` with a path that stays this directory. */
   async #in<T>(path: string, use: (directory: string) => Promise<T>): Promise<T> {
     await using opened = new AsyncDisposableStack();
     let here = this.#root;
@@ -115,7 +118,7 @@ async function create(
   await file.sync();
 }
 
-/** Undefined after an error with one of these codes. */
+/** The result of `run`, or undefined after an error with one of these codes. */
 async function unless<T>(codes: readonly string[], run: () => Promise<T>): Promise<T | undefined> {
   try {
     return await run();

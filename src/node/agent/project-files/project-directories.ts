@@ -18,7 +18,7 @@ import type { TaskFiles } from "../tasks/task-files.ts";
 import { type Delivery, DirectoryVolume, type Pack } from "./directory-volume.ts";
 import { makeMountPoints } from "./mount-points.ts";
 
-/** Any user of the container may write to a directory that the project lacks. */
+/** The mode of a directory that the project lacks. Any user of the container may write there. */
 const OPEN_MODE = 0o777;
 
 export interface ProjectDirectoriesComponents {
@@ -27,7 +27,7 @@ export interface ProjectDirectoriesComponents {
   readonly files: Pick<TaskFiles, "packOf">;
 }
 
-/** The tasks of a node share volumes, so they take turns. */
+/** Lets one task copy at a time, because the tasks of a node share volumes. */
 const turns = new Serial();
 
 export class ProjectDirectories {
@@ -46,7 +46,10 @@ export class ProjectDirectories {
     });
   }
 
-  /** Call it just before the container starts. `mountsOf` resolves with the container's mounts. */
+  /**
+   * Copies the release's files into the task's volumes. Call it just before the container starts. `mountsOf` resolves with
+   * the container's mounts.
+   */
   async copy(task: Task, mountsOf: () => Promise<readonly Mount[]>): Promise<void> {
     await this.#each(task, async (mount, path) => {
       refuse(
@@ -74,7 +77,7 @@ export class ProjectDirectories {
     }
   }
 
-  /** A task that runs on a volume without a record was started by 0.9.0. */
+  /** Makes the record of a volume in use that has none. A task that runs on a volume without a record was started by 0.9.0. */
   async #migrate(volume: DirectoryVolume, { source }: Mount): Promise<void> {
     for (const { task, status } of this.#components.facts.now.tasks.values()) {
       const mount = directoriesOf(task).find((each) => each.source === source);
@@ -117,7 +120,10 @@ function numericUserOf({ spec }: Task): FileOwner {
   return { uid: Number(uid), gid: Number(gid) };
 }
 
-/** A task of `weft run` is the way out, so it starts with the files as they are. */
+/**
+ * Refuses a start that would lose the program's files. A task of `weft run` is the way out, so it starts with the files as
+ * they are.
+ */
 function refuse(task: Task, { target }: Mount, conflicts: readonly string[]): void {
   const paths = conflicts.map((path) => posix.join(target, path));
   const [first] = paths;

@@ -35,7 +35,7 @@ export interface ManagerConnectionComponents {
 }
 
 export interface ManagerConnectionInit {
-  /** As "192.168.99.100:2377". */
+  /** The manager's address, as "192.168.99.100:2377". */
   readonly addr: string;
   readonly hello: MessageInitShape<typeof HelloSchema>;
   /** Earlier failed attempts, if there are other managers to try. */
@@ -99,7 +99,7 @@ export class ManagerConnection {
     this.send({ case: "hello", value: hello });
   }
 
-  /** Sends nothing after `close`. */
+  /** Sends a frame, unless the connection is closed. */
   send(kind: FrameKind): void {
     if (!this.#isClosed) this.#stream.write(create(AgentFrameSchema, { kind }));
   }

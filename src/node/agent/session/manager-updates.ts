@@ -33,7 +33,7 @@ import { encodeUsage } from "../../../shared/protocol/wire/usage.ts";
 import type { ManagerConnection } from "./manager-connection.ts";
 import { answerAboutVolumes } from "./volume-answers.ts";
 
-/** AgentSession handles the frames about the session itself. */
+/** The frames that this class handles. AgentSession handles those about the session itself. */
 type ManagerUpdate = Extract<
   ManagerFrame["kind"],
   {
@@ -166,7 +166,7 @@ export class ManagerUpdates {
     }
   }
 
-  /** Without an answer the manager's request times out. */
+  /** Answers a manager's question about the kernel's mesh. Without an answer the manager's request times out. */
   async #onInspect(
     connection: ManagerConnection,
     { question, trafficOnly, withHistory }: AskKernelMesh,

@@ -11,7 +11,7 @@ interface Components {
   readonly log: Logger;
 }
 
-/** Never rejects. */
+/** Answers one request, and never rejects. */
 export async function answerAboutVolumes(
   { access, log }: Components,
   request: Request,

@@ -56,8 +56,9 @@ function attachmentOf({ spec }: Task, { id, name }: NamedNetwork) {
 }
 
 /**
- * Under Compose, a program can listen at its service's names, and its health check can ask them. The virtual IP allows
- * neither. A task of `weft run` is a client of its service.
+ * The names that lead to the task's own address in this network. Under Compose, a program can listen at its service's
+ * names, and its health check can ask them. The virtual IP allows neither. A task of `weft run` is a client of its
+ * service.
  */
 function ownNamesOf(task: Task, network: NamedNetwork): readonly string[] {
   const isReplica = isComposeService(task.serviceAnnotations.labels) && task.oneOff === undefined;
@@ -74,7 +75,10 @@ function driverOptsOf(task: Task, network: NamedNetwork): Pick<ContainerNetwork,
   return options.length === 0 ? {} : { driverOpts: Object.fromEntries(options) };
 }
 
-/** On Docker Swarm, only a port in ingress mode puts a task into the ingress network. Otherwise `eth0` is another network's. */
+/**
+ * The role and name of the task's interface in the mesh. On Docker Swarm, only a port in ingress mode puts a task into the
+ * ingress network. Otherwise `eth0` is another network's.
+ */
 function meshInterfaceOf(task: Task): Pick<ContainerNetwork, "isMesh" | "interfacePrefix"> {
   const isOnIngress = task.endpoint?.ports.some(({ publishMode }) => publishMode === "ingress");
   const hasOthers = isOnOverlay(task) || (task.localNetworks ?? []).length > 0;
@@ -90,7 +94,7 @@ export interface ProvidedMounts {
   readonly volumes?: ReadonlyMap<string, string>;
 }
 
-/** Throws the reason for which the task is rejected. */
+/** The configuration of the task's container. Throws the reason for which the task is rejected. */
 export function containerConfigOf(
   task: Task,
   node: TemplateNode,
@@ -159,7 +163,10 @@ export function containerConfigOf(
   };
 }
 
-/** A request for a number of GPUs, or for all, gets those that the task has reserved by name. */
+/**
+ * The container's options from the task's labels. A request for a number of GPUs, or for all, gets those that the task has
+ * reserved by name.
+ */
 function optionsOf({ spec, assignedGenericResources = [] }: Task): ContainerOptions | undefined {
   const options = containerOptionsOf(spec.containerSpec);
   const deviceIDs = assignedGenericResources.flatMap(({ namedResourceSpec: named }) =>
@@ -170,7 +177,7 @@ function optionsOf({ spec, assignedGenericResources = [] }: Task): ContainerOpti
   return { ...options, gpus };
 }
 
-/** The Engine does not know cluster volumes. It mounts the host's directory. */
+/** Replaces a cluster volume by its directory on the host, because the Engine does not know such volumes. */
 function withVolume(mount: Mount, volumes: ReadonlyMap<string, string>): Mount {
   const { type, target, readOnly } = mount;
   const source = volumes.get(target);

@@ -14,7 +14,7 @@ export interface ListeningWaitComponents {
   /** Ends the wait. */
   readonly signal: AbortSignal;
   readonly onOver: () => void;
-  /** A task with a health check listens. Its status does not show that. */
+  /** Called when a task with a health check listens. Its status does not show that. */
   readonly onChange: () => void;
 }
 

@@ -10,10 +10,10 @@ import { mustStop } from "../../../shared/protocol/assignment.ts";
 import type { ContainerState } from "../../engine/engine.ts";
 import type { StopCause } from "./end-step.ts";
 
-/** For a running task without its network. It cannot get another one. */
+/** The error of a running task without its network. It cannot get another one. */
 export const CUT_OFF =
   "the task's network link was deleted on its host, and a running container cannot get another";
-/** For an interrupted task that has exited with 0. */
+/** The error of an interrupted task that has exited with 0. */
 export const STOPPED =
   "task: interrupted by a restart of its container, its Docker Engine or its host";
 export const DESTROYED = "dockerexec: container destroyed";
@@ -22,10 +22,10 @@ export interface TaskView {
   /** The last reported state. */
   readonly state: TaskState;
   readonly desired: TaskState;
-  /** False once no manager assigns the task: nothing of it may be left. */
+  /** Whether a manager assigns the task. False once no manager assigns the task: nothing of it may be left. */
   readonly assigned: boolean;
   readonly container: ContainerState | undefined;
-  /** Undefined while nothing has stopped the container. */
+  /** What has stopped the container. Undefined while nothing has. */
   readonly stopCause: StopCause | undefined;
   readonly isJob: boolean;
   /** The task's status already reports that its health check fails. */
@@ -49,7 +49,7 @@ export type TaskStep =
   | {
       readonly kind: "report";
       readonly state: TaskState;
-      /** Absent to keep the last message. `err` describes a failure. */
+      /** The new message. Absent to keep the last message. `err` describes a failure. */
       readonly message?: string;
       readonly err?: string;
       readonly unhealthy?: true;
@@ -97,8 +97,9 @@ export function nextStep(view: TaskView): TaskStep {
 }
 
 /**
- * An ended task has lost its addresses, so its container must not run again. But `docker start` asks for a running task.
- * A complete task therefore becomes an interrupted one, which also gets a successor with the policy `on-failure`.
+ * The next step of an ended task. An ended task has lost its addresses, so its container must not run
+ * again. But `docker start` asks for a running task. A complete task therefore becomes an interrupted one, which also gets
+ * a successor with the policy `on-failure`.
  */
 function nextAfterEnd({ state, container, stopCause, isJob, isRestarted }: TaskView): TaskStep {
   if (container?.phase === "running")
@@ -111,7 +112,7 @@ function nextAfterEnd({ state, container, stopCause, isJob, isRestarted }: TaskV
   return { kind: "report", state: "failed", err: STOPPED, interrupted: true };
 }
 
-/** In these states a task waits until a later one is desired. */
+/** The step in the states in which a task waits until a later one is desired. */
 function nextBeforeStart({ state, desired, container }: TaskView): TaskStep {
   if (isTaskStateAtLeast(state, desired)) return WAIT;
   if (state === "ready") {
@@ -152,7 +153,7 @@ function nextWhileRunning(view: TaskView): TaskStep {
   return { kind: "report", state: "running", message: "unhealthy container", unhealthy: true };
 }
 
-/** An unhealthy task must be replaced, also if an earlier daemon has stopped it. */
+/** The report for an ended container. An unhealthy task must be replaced, also if an earlier daemon has stopped it. */
 function ended({ stopCause, unhealthy }: TaskView, container: ContainerState): TaskStep {
   const code = container.exitCode ?? 0;
   const hasFailedCheck = stopCause === "failed check" || unhealthy;

@@ -205,7 +205,10 @@ export class TaskContainer {
     }
   }
 
-  /** The task has left the mesh, so it may keep its links for its last bytes. It also stops if the keeper refuses that. */
+  /**
+   * Tells the keeper that the task stops. The task has left the mesh, so it may keep its links for its last bytes. It also
+   * stops if the keeper refuses that.
+   */
   async #announceStop(): Promise<void> {
     const sandboxKey = this.#seen?.sandboxKey;
     if (sandboxKey === undefined || !this.#machine.mustStop) return;

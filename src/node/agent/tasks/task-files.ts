@@ -173,7 +173,7 @@ export class TaskFiles {
     }
   }
 
-  /** The directory appears with all its files, or not at all. */
+  /** Writes a task's directory, which appears with all its files, or not at all. */
   async #write(directory: string, files: readonly TaskFile[], reader: Reader): Promise<void> {
     const contents = files.map((file) => this.#expandedContentOf(file, files, reader));
     const root = await this.#engine.containerRoot();
@@ -248,7 +248,10 @@ async function readPack(directory: string, parts: readonly TaskFile[]) {
   return decodePack(Buffer.concat(contents));
 }
 
-/** The parts then keep only the list of the entries and the private files, so that the task needs its memory once. */
+/**
+ * Unpacks the parts of a pack. The parts then keep only the list of the entries and the private files, so that the task
+ * needs its memory once.
+ */
 async function unpackIn(directory: string, parts: readonly TaskFile[], root: FileOwner) {
   const entries = await readPack(directory, parts);
   const owner = ownerOnHost((parts[0] as TaskFile).target, root);
@@ -288,7 +291,7 @@ async function writeOne(
   }
 }
 
-/** Docker parses the owner with Go's strconv.Atoi. An empty text is root. */
+/** Parses an owner as Docker does, with Go's strconv.Atoi. An empty text is root. */
 function ownerOf(text: string): number {
   if (text === "") return 0;
   if (/^\d{1,10}$/.test(text) && Number(text) < 2 ** 32 - 1) return Number(text);

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { type PackEntry, privateEntriesOf } from "../../../shared/cluster/tasks/packs.ts";
 import type { ContainerMount, FileOwner } from "../../engine/engine.ts";
 
-/** `owner` gets the entries that other users cannot read, and the containers' `root` the others. */
+/** Unpacks the entries. `owner` gets the entries that other users cannot read, and the containers' `root` the others. */
 export async function unpack(
   entries: readonly PackEntry[],
   destination: string,

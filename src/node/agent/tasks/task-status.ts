@@ -71,7 +71,7 @@ export function statusAfter(
   });
 }
 
-/** An undefined value removes its finding. */
+/** A change of a task's findings. An undefined value removes its finding. */
 export type FindingsChange = {
   readonly [Kind in keyof TaskFindings]?: TaskFindings[Kind] | undefined;
 };

@@ -29,8 +29,8 @@ import type { TaskSockets } from "./task-sockets.ts";
 import { servedKey } from "./task-status.ts";
 
 /**
- * After this time a task counts as running although it does not listen on all of its published ports. Docker counts it
- * as running at once. A health check gives better control.
+ * The time after which a task counts as running although it does not listen on all of its published ports. Docker counts
+ * it as running at once. A health check gives better control.
  */
 export const SERVING_MS_MAX = 5_000;
 /** The pause between two checks. It is shorter for a starting task, because its service may have no other. */
@@ -45,20 +45,20 @@ const STATES_MS = 500;
 const REQUESTS_MS = 100;
 const GROWTH = 0.25;
 /**
- * A UDP task must have no unread datagrams for this long before it stops. It may still be working on an answer, or a
+ * The time for which a UDP task must have no unread datagrams before it stops. It may still be working on an answer, or a
  * datagram may be on its way. A local DNS lookup takes less time.
  */
 export const ANSWER_MS = 300;
 /**
- * An SCTP task must have no associations for this long before it stops. The kernel lists no client that has got only its
- * first answer, and other tasks do not understand that client's next packet.
+ * The time for which an SCTP task must have no associations before it stops. The kernel lists no client that has got only
+ * its first answer, and other tasks do not understand that client's next packet.
  */
 export const HANDSHAKE_MS = 300;
 /** The pause between updates of the number of connections. */
 const REPORT_MS = 1_000;
 /**
- * The pause after a check is this many times as long as the check, so that checks take a tenth of the time. The maximum
- * is for busy hosts, where a check mostly waits for the processor.
+ * The pause after a check, as a multiple of the check's time, so that checks take a tenth of the time. The maximum is for
+ * busy hosts, where a check mostly waits for the processor.
  */
 const PAUSE_FACTOR = 10;
 export const PAUSE_MS_MAX = 500;
@@ -236,7 +236,10 @@ export class TrafficWatch {
     });
   }
 
-  /** With the rule `none` no state is known, so each connection counts until it is closed. */
+  /**
+   * The states of the task's connections. With the rule `none` no state is known, so each connection counts until it is
+   * closed.
+   */
   async #statesOf(
     pid: number,
     open: readonly ConnectionKey[],

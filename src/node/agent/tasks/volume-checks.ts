@@ -17,7 +17,7 @@ import type { LocalTask } from "../facts.ts";
 
 type Volumes = Pick<Engine, "inspectVolume">;
 
-/** The error is temporary, so the task waits and uses no restart attempt. */
+/** Throws if a volume that the task requires is missing. The error is temporary, so the task waits and uses no restart attempt. */
 export async function requireVolumes(
   engine: Volumes,
   { requiredVolumes = [] }: Pick<Task, "requiredVolumes">,
@@ -28,7 +28,10 @@ export async function requireVolumes(
   }
 }
 
-/** After a restore, managers do not know the task that this node is ending. So the node keeps the two writers apart. */
+/**
+ * Throws while another task of this node writes to the task's volumes. After a restore, managers do not know the task that
+ * this node is ending. So the node keeps the two writers apart.
+ */
 export function requireSoleWriter(
   task: Task,
   others: Iterable<Pick<LocalTask, "task" | "status" | "isAssigned">>,
@@ -44,7 +47,10 @@ export function requireSoleWriter(
   }
 }
 
-/** A task that waits for lost files would otherwise start with the first one that `weft run` restores. */
+/**
+ * Throws while a task of `weft run` restores the task's files. A task that waits for lost files would otherwise start with
+ * the first one that `weft run` restores.
+ */
 export function requireEndOfRestores(
   task: Task,
   others: Iterable<Pick<LocalTask, "task" | "status">>,
@@ -61,7 +67,10 @@ export function requireEndOfRestores(
   }
 }
 
-/** The Engine fills only a new volume from the image. A volume that has outlasted its stack may have another image's files. */
+/**
+ * Throws if a volume has the files of another image. The Engine fills only a new volume from the image. A volume that has
+ * outlasted its stack may have another image's files.
+ */
 export async function requireImagesFiles(engine: Volumes, mounts: readonly Mount[]): Promise<void> {
   for (const { source = "", target, volumeOptions } of mounts) {
     const wanted = volumeOptions?.labels?.[IMAGE_FILES_LABEL];

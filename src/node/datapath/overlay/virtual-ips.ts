@@ -28,7 +28,7 @@ export interface VirtualIP {
   readonly chosenBy?: ReadonlyMap<string, string>;
 }
 
-/** Empty before the managers have sent the network. */
+/** The virtual IPs of a network. Empty before the managers have sent the network. */
 export function virtualIPsOf(
   host: OverlayHost,
   { network, links }: OverlayOnHost,
@@ -54,7 +54,10 @@ export function virtualIPsOf(
   });
 }
 
-/** A task that waits for its health check serves as a last resort. It keeps those connections when another one is ready. */
+/**
+ * Adds the endpoints that serve early. A task that waits for its health check serves as a last resort. It keeps those
+ * connections when another one is ready.
+ */
 function withEarly(endpoints: readonly MeshEndpoint[], awaited?: true): readonly MeshEndpoint[] {
   const isNeeded = !awaited && endpoints.every(({ state }) => state !== "live");
   const state = isNeeded ? "live" : "draining";

@@ -8,7 +8,7 @@ import { PRIORITY } from "../desired/rules/priorities.ts";
 import type { Repair } from "../plan/drifts.ts";
 import { writeTables } from "./container-tables.ts";
 
-/** All addresses are IPv4. */
+/** A published port whose server listens at another address of its task. All addresses are IPv4. */
 export interface BoundPort {
   readonly protocol: TransportProtocol;
   readonly port: number;

@@ -14,11 +14,11 @@ import type { HandoverHere } from "./own-tasks.ts";
 import { NodeEntries } from "./replacements.ts";
 import { GUARD_TCP } from "./rules.ts";
 
-/** After a death, datagrams wait this long at most for the lists. Then a flow without an entry is balanced again. */
+/** The longest wait of datagrams for the lists, after a death. Then a flow without an entry is balanced again. */
 const GUARD_UDP = "udp timeout 2s";
 
 export interface NewHolderComponents extends Pick<Takeover, "hasRival" | "assertUnclaimed"> {
-  /** Also for this node itself. */
+  /** Sends a request to a node, which may be this one. */
   readonly ask: (node: MeshNode, request: Request) => Promise<Answer>;
   /** The present mesh, which may be newer than that of the handover's start. */
   readonly mesh: () => Mesh | undefined;
@@ -73,12 +73,12 @@ export class NewHolder {
     return this.#here.handover.from;
   }
 
-  /** This node gives the address up. A list that arrives later must not draw flows here. */
+  /** Notes that this node gives the address up. A list that arrives later must not draw flows here. */
   released(): void {
     this.#isReleased = true;
   }
 
-  /** The old holder was alive, and has kept the address and its entries. The flows return to its zone. */
+  /** Returns the flows to the old holder's zone, because that holder was alive, and has kept the address and its entries. */
   async undo(): Promise<void> {
     const { handover, mesh } = this.#here;
     // With the same ID, the nodes keep the rules for late packets.
@@ -94,7 +94,7 @@ export class NewHolder {
     );
   }
 
-  /** New clients are waiting, so the address comes first. No node waits for another one's list. */
+  /** Takes over from a dead holder. New clients are waiting, so the address comes first. No node waits for another one's list. */
   async #afterDeath(hold: () => Promise<void>): Promise<void> {
     const { handover, mesh } = this.#here;
     await this.#guard([GUARD_TCP, GUARD_UDP]);
@@ -117,7 +117,10 @@ export class NewHolder {
     );
   }
 
-  /** Both holders forward the known flows before the address moves. Only those that begin meanwhile may stall. */
+  /**
+   * Takes over from a living holder. Both holders forward the known flows before the address moves. Only those that begin
+   * meanwhile may stall.
+   */
   async #asPlanned(first: Answer, hold: () => Promise<void>): Promise<void> {
     await this.#guard([GUARD_TCP]);
     await this.#adopt(first.flows);
@@ -134,7 +137,7 @@ export class NewHolder {
     await Promise.all([...this.#inserted.keys()].map((node) => this.#move(node)));
   }
 
-  /** A task's node has to be prepared before this node sends it a packet. */
+  /** Forwards these flows from this node. A task's node has to be prepared before this node sends it a packet. */
   async #adopt(flows: readonly MovingFlow[]): Promise<void> {
     if (flows.length === 0) return;
     const entries = this.#entries();
@@ -164,7 +167,7 @@ export class NewHolder {
     if (flows !== undefined) await this.#ask(node, "move", flows);
   }
 
-  /** The old holder keeps the address. Only the flows to this node's own tasks have changed their way. */
+  /** Gives up the handover. The old holder keeps the address. Only the flows to this node's own tasks have changed their way. */
   async #giveBack(): Promise<void> {
     const { handover, self } = this.#here;
     const back = { ...handover, from: handover.to, to: handover.from };
@@ -180,7 +183,10 @@ export class NewHolder {
     });
   }
 
-  /** A task's drain ends when its UDP clients use other tasks. The datapath sends them there once, at the drain's start. */
+  /**
+   * Leaves out the UDP flows to draining tasks. A task's drain ends when its UDP clients use other tasks. The datapath
+   * sends them there once, at the drain's start.
+   */
   #withoutDrained(flows: readonly MovingFlow[]): readonly MovingFlow[] {
     const targets = targetsOf(
       this.#components.mesh() ?? this.#here.mesh,
@@ -192,7 +198,7 @@ export class NewHolder {
     );
   }
 
-  /** Leaves out flows to tasks that are gone. */
+  /** Groups the flows by their task's node, without those to tasks that are gone. */
   #byNode(flows: readonly MovingFlow[]): ReadonlyMap<number, readonly MovingFlow[]> {
     const known = flows.filter(({ target }) => this.#targets.has(target.address));
     return Map.groupBy(
@@ -212,7 +218,7 @@ export class NewHolder {
     await this.#attempt(() => this.#here.tables.assign(this.#here.handover, "guarded", protocols));
   }
 
-  /** Undefined if the node does not answer. */
+  /** Sends a request to a node. Undefined if it does not answer. */
   async #ask(
     index: number,
     kind: Request["kind"],
@@ -227,7 +233,7 @@ export class NewHolder {
     return await this.#attempt(request, { node: node.nodeID, request: kind });
   }
 
-  /** A failure costs some connections, and the handover continues. */
+  /** Runs one step, and logs its failure. A failure costs some connections, and the handover continues. */
   async #attempt<T>(work: () => Promise<T>, fields: object = {}): Promise<T | undefined> {
     try {
       return await work();

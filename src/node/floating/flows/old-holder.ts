@@ -14,17 +14,17 @@ import type { Answer, MovingFlow } from "./messages.ts";
 import type { HandoverHere } from "./own-tasks.ts";
 import { GUARD_TCP, MOVE_S } from "./rules.ts";
 
-/** The address is dropped after this time if the new holder has not asked for the last list. */
+/** The time after which the address is dropped if the new holder has not asked for the last list. */
 const CLOSE_WAIT_MS = 3_000;
-/** A second successor waits until the first handover ends or reaches this age. The gossip ends its request after 5 s. */
+/** The age of a handover up to which a second successor waits for its end. The gossip ends its request after 5 s. */
 const WAIT_MS = 4_000;
-/** Other successors are refused until a handover has this age. Its node may have died then. */
+/** The age of a handover up to which other successors are refused. Its node may have died then. */
 export const TURN_MS = 20_000;
-/** The release ends after this time if the new holder has not finished. */
+/** The time after which the release ends if the new holder has not finished. */
 const END_WAIT_MS = 10_000;
-/** Neighbours may learn slowly, and a successor may ask late. So the entries outlast both release and handover by this time. */
+/** The time by which the entries outlast both release and handover. Neighbours may learn slowly, and a successor may ask late. */
 export const FORGET_MS = 15_000;
-/** New connections of such neighbours are dropped this long. They would be in no list. */
+/** The time for which new connections of such neighbours are dropped. They would be in no list. */
 const CLOSED_S = 30;
 
 export interface OldHolderComponents {
@@ -47,7 +47,7 @@ interface Begun {
 
 export class OldHolder {
   readonly #components: OldHolderComponents;
-  /** By address. */
+  /** The handovers that have begun, by address. */
   readonly #begun = new Map<string, Begun>();
   /** The last handover of each address, unless it has ended without a move. It outlasts `end`, because a claim may be slow. */
   readonly #turns = new Map<string, Pick<Begun, "to" | "at">>();
@@ -97,7 +97,7 @@ export class OldHolder {
     }
   }
 
-  /** Accepts no more connections, so this list is complete. */
+  /** Stops accepting connections, and lists the flows. So this list is complete. */
   async close(here: HandoverHere, ticket: number | undefined): Promise<Answer> {
     const { address } = here.handover;
     const begun = this.#begunWith(address, ticket);
@@ -151,7 +151,10 @@ export class OldHolder {
     }
   }
 
-  /** Replies return through this node until the handover ends. Without an entry, a reply ends in a reset. */
+  /**
+   * Deletes the address' entries after the handover. Replies return through this node until the handover ends. Without an
+   * entry, a reply ends in a reset.
+   */
   #forgetLater(address: string): void {
     const { clock } = this.#components;
     const delayMs = this.#begun.has(address) ? MOVE_S * 1_000 : FORGET_MS;

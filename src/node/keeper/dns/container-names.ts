@@ -40,7 +40,7 @@ export class ContainerNames {
   readonly #resolvers = new Map<string, SandboxResolver>();
   /** Containers without name resolution so far. */
   readonly #pending = new Map<string, PendingContainer>();
-  /** By sandbox. */
+  /** The containers' networks, by sandbox. */
   #networks: ReadonlyMap<string, ContainerNetworks> = new Map();
   readonly #polled = new Rotation(POLLED_CONTAINERS_MAX);
   #pollTimer: Timer | undefined;
@@ -79,9 +79,7 @@ export class ContainerNames {
     });
   }
 
-  /**
-   * With `handedOver`, another keeper answers in the same namespaces. Otherwise the Engine's resolver does.
-   */
+  /** Stops answering. With `handedOver`, another keeper answers in the same namespaces. Otherwise the Engine's resolver does. */
   async stop({ handedOver }: { readonly handedOver: boolean }): Promise<void> {
     for (const { wait } of this.#pending.values()) wait?.cancel();
     this.#pending.clear();
@@ -168,7 +166,10 @@ export class ContainerNames {
     }
   }
 
-  /** A task keeps its `lastStack` after managers have given it up, because it may still run. */
+  /**
+   * The names that a container may see. A task keeps its `lastStack` after managers have given it up, because it may still
+   * run.
+   */
   #scopeOf(sandbox: string, lastStack: string | undefined): SearchScope {
     const { names } = this.#components;
     const { links, addresses: client } = this.#networks.get(sandbox) ?? NO_NETWORKS;

@@ -6,9 +6,9 @@ import { type Random, randomBelow } from "../../../base/random.ts";
 import type { ClientAddresses, Found, NameIndex, Search } from "./name-index.ts";
 
 export interface Question {
-  /** As in the question, without a trailing dot. */
+  /** The name as in the question, without a trailing dot. */
   readonly name: string;
-  /** Such as "A" or "SRV". */
+  /** The record's type, such as "A" or "SRV". */
   readonly type: string;
 }
 
@@ -21,8 +21,8 @@ export type AnswerRecord =
     };
 
 /**
- * `data`: the name is known, perhaps without records of this type. `nothing`: the name belongs to the cluster
- * and does not exist. `foreign`: another resolver may know it.
+ * The result of a lookup. `data`: the name is known, perhaps without records of this type. `nothing`: the name belongs to
+ * the cluster and does not exist. `foreign`: another resolver may know it.
  */
 export type Lookup =
   | {
@@ -34,20 +34,20 @@ export type Lookup =
   | { readonly kind: "foreign" };
 
 export interface SearchScope {
-  /** In order of priority. */
+  /** The sets to search, in order of priority. */
   readonly sets: readonly NameIndex[];
   /**
-   * A zone answers only names with its suffix, and is authoritative for them. Otherwise the sets are a
-   * container's networks.
+   * Whether the sets are a zone. A zone answers only names with its suffix, and is authoritative for them. Otherwise the
+   * sets are a container's networks.
    */
   readonly zone: boolean;
-  /** Absent for clients outside of containers. */
+  /** The client's addresses. Absent for clients outside of containers. */
   readonly client?: ClientAddresses;
   /** The client's stack. A name of its services hides all others of that name, also while it has no address. */
   readonly stack?: string | undefined;
 }
 
-/** The networks of the container's own stack come first. Then the alphabet decides, as on Docker. */
+/** Sorts a container's sets. The networks of the container's own stack come first. Then the alphabet decides, as on Docker. */
 export function inSearchOrder(
   sets: readonly NameIndex[],
   stack: string | undefined,
@@ -75,7 +75,7 @@ export function lookUp(scope: SearchScope, question: Question, random: Random): 
   return scope.zone && scope.sets.some(({ suffix }) => isBelow(name, suffix)) ? NOTHING : FOREIGN;
 }
 
-/** Undefined if no set has the name. With a stack, only the names of its services count. */
+/** Looks up a name. Undefined if no set has the name. With a stack, only the names of its services count. */
 function lookUpName(scope: SearchScope, question: Question, random: Random): Data | undefined {
   const name = question.name.toLowerCase();
   let known: Data | undefined;
@@ -113,7 +113,8 @@ function findIn(set: NameIndex, name: string, scope: SearchScope): Found | undef
 }
 
 /**
- * `_80._tcp.tasks.web` in a network: any port is accepted, because overlay networks do not restrict ports.
+ * Answers an SRV question such as `_80._tcp.tasks.web` in a network. Any port is accepted, because overlay networks do not
+ * restrict ports.
  */
 function servedIn(set: NameIndex, name: string | undefined, search: Search): Found | undefined {
   const [, port, host] = /^_(\d{1,5})\._(?:tcp|udp|sctp)\.(.+)$/.exec(name ?? "") ?? [];
@@ -138,7 +139,7 @@ function dataOf(set: NameIndex, question: Question, found: Found, random: Random
   return { kind: "data", answers, additionals: [] };
 }
 
-/** Includes the hosts' addresses, which saves the client further questions. */
+/** The SRV records of a name. The answer includes the hosts' addresses, which saves the client further questions. */
 function portsOf(set: NameIndex, name: string, found: Found, random: Random): Data {
   const hosts = new Set<string>();
   const answers = shuffled(found.ports, random).map(({ host, port }): AnswerRecord => {
@@ -181,7 +182,7 @@ export function addressOfReverse(name: string): string | undefined {
   return ipv6OfDigits(digits);
 }
 
-/** All orders are equally likely. */
+/** The list in a random order. All orders are equally likely. */
 function shuffled<T>(list: readonly T[], random: Random): readonly T[] {
   if (list.length < 2) return list;
   const result = [...list];

@@ -4,7 +4,7 @@ import { BlockList, isIP } from "node:net";
 import { defined, present } from "../../../base/data/defined.ts";
 import type { NamedPort, NameEntry, NameGroup, NameSetChange } from "./name-sets.ts";
 
-/** Host names may refer to other host names up to this depth. */
+/** The depth up to which host names may refer to other host names. */
 const HOST_DEPTH_MAX = 2;
 
 /** The records of a name, in the order of their entries. */
@@ -38,7 +38,7 @@ export class NameIndex {
   readonly #entries = new Map<string, NameEntry[]>();
   readonly #reverse = new Map<string, string[]>();
   readonly #stacksOfEntries = new WeakMap<NameEntry, string>();
-  /** By address. Two groups have the same one while a change passes it to another task. */
+  /** The stacks of the tasks, by address. Two groups have the same one while a change passes it to another task. */
   readonly #stacksOfTasks = new Map<string, string[]>();
 
   constructor({ suffix, subnets, stack, listen }: NameSetFrame) {
@@ -75,7 +75,7 @@ export class NameIndex {
     return this.#stacksOfTasks.get(address)?.at(-1);
   }
 
-  /** Undefined for an unknown name. Entries with the same name are merged. */
+  /** The records of a name. Undefined for an unknown name. Entries with the same name are merged. */
   find(name: string, { client = NO_CLIENT, stack }: Search = {}): Found | undefined {
     const entries = this.#entriesOf(name, stack);
     if (entries === undefined) return undefined;
@@ -175,7 +175,7 @@ function holdersOf(entries: readonly NameEntry[]): Pick<Found, "isIdle" | "owner
   return { isIdle, ...present({ owner }) };
 }
 
-/** Changes the list in place, because thousands of tasks may share a name. */
+/** Adds the value to the key's list. It does so in place, because thousands of tasks may share a name. */
 function addTo<T>(lists: Map<string, T[]>, key: string, value: T): void {
   const list = lists.get(key);
   if (list === undefined) lists.set(key, [value]);

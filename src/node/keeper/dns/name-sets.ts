@@ -31,14 +31,14 @@ export interface NamedPort {
 
 /** Names for the same thing. Without addresses, the names exist but have no records. */
 export interface NameEntry {
-  /** In lower case, without the set's suffix: `web`, `tasks.web`. */
+  /** The names in lower case, without the set's suffix: `web`, `tasks.web`. */
   readonly names: readonly string[];
   readonly addresses?: readonly string[];
   /** Further addresses, which only containers with one of all these addresses get. */
   readonly peers?: readonly string[];
   /** Names in the same set whose addresses are used. */
   readonly hosts?: readonly string[];
-  /** For SRV records. */
+  /** The ports of its SRV records. */
   readonly ports?: readonly NamedPort[];
   /** The name returned for reverse lookups of these addresses. */
   readonly reverse?: string;
@@ -138,7 +138,7 @@ export function parseListener(text: string): Listener | undefined {
   return isIP(address) === family && port >= 1 && port <= 65_535 ? { address, port } : undefined;
 }
 
-/** Set IDs are used as file names. */
+/** Checks the ID of a set, which is used as a file name. */
 export function nameSetID(text: string): string {
   if (/^[a-z0-9][a-z0-9-]{0,63}$/.test(text)) return text;
   throw new InvalidParameterError(`invalid ID for a set of names: ${text}`);

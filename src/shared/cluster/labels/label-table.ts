@@ -38,18 +38,21 @@ import {
 import { parseCores, parseReplicas } from "./scale-values.ts";
 import { parseExpression, parseZone } from "./schedule-values.ts";
 
-/** Unknown labels with these prefixes are refused on services and containers, because they would have no effect. */
+/**
+ * The prefix of Weft's labels. Unknown ones with it are refused on services and containers, because they would have no
+ * effect.
+ */
 export const PREFIX = "weft.";
 export const CONTAINER_PREFIX = "weft.container.";
 export const HTTP_PREFIX = "weft.http.";
 
 const NONE: readonly string[] = [];
-/** A port with a wrong limit is closed to other hosts. */
+/** The limit of a port whose label is wrong. It closes the port to other hosts. */
 const HOST_ONLY = ["127.0.0.1"];
-/** A shorter deadline would lose runs to an ordinary change of the leader. */
+/** The shortest deadline of a run. A shorter deadline would lose runs to an ordinary change of the leader. */
 const DEADLINE_MS_MIN = 10_000;
 
-/** Durations are in milliseconds, and sizes in bytes. */
+/** The table of labels. Durations are in milliseconds, and sizes in bytes. */
 export const LABELS = {
   drainTimeout: label({
     name: "weft.drain.timeout",
@@ -513,7 +516,7 @@ export function portLabelAt(
 export interface RouteLabel {
   readonly key: string;
   readonly label: Label;
-  /** Empty for the service's main route. */
+  /** The route's name. Empty for the service's main route. */
   readonly route: string;
   readonly header: string;
 }
@@ -535,7 +538,7 @@ export function routeKey({ name }: Label, route = ""): string {
   return route === "" ? name : `${HTTP_PREFIX}${route}.${name.slice(HTTP_PREFIX.length)}`;
 }
 
-/** As `weft.publish.allow[.PORT]`. */
+/** The syntax of the label's key, as `weft.publish.allow[.PORT]`. */
 export function keySyntaxOf({ name, perPort, perRoute, perHeader }: Label): string {
   const key = perRoute ? name.replace(HTTP_PREFIX, `${HTTP_PREFIX}[ROUTE.]`) : name;
   return `${key}${perPort ? "[.PORT]" : ""}${perHeader ? ".HEADER" : ""}`;

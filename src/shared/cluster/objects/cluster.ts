@@ -56,7 +56,7 @@ const orchestration = struct("swarm.OrchestrationConfig", {
   ),
 });
 
-/** Fills in missing fields with Docker's defaults. */
+/** The settings of Raft. Missing fields get Docker's defaults. */
 const raft = struct("swarm.RaftConfig", {
   snapshotInterval: requiredNonZero(
     "SnapshotInterval",
@@ -106,7 +106,7 @@ const caConfig = struct("swarm.CAConfig", {
   externalCAs: unlessEmpty("ExternalCAs", list(externalCA)),
   signingCACert: unlessEmpty("SigningCACert", text),
   signingCAKey: unlessEmpty("SigningCAKey", text),
-  /** `swarm ca --rotate` increases it, which requests another root. */
+  /** A counter that `swarm ca --rotate` increases to request another root. */
   forceRotate: unlessEmpty("ForceRotate", uint64),
 });
 
@@ -114,7 +114,7 @@ const encryptionConfig = struct("swarm.EncryptionConfig", {
   autoLockManagers: required("AutoLockManagers", flag, false),
 });
 
-/** A decoded spec may contain the user's own root. `separateSigningMaterial` removes it. */
+/** The cluster's settings. A decoded spec may contain the user's own root. `separateSigningMaterial` removes it. */
 export const clusterSpec = struct("swarm.Spec", {
   name: requiredNonZero("Name", text, DEFAULT_CLUSTER_SPEC.name),
   labels: required("Labels", labels, {}),
@@ -154,11 +154,11 @@ export type VolumePolicy = (typeof VOLUME_POLICIES)[number];
 export interface Cluster extends ObjectMeta {
   readonly id: ClusterID;
   readonly spec: ClusterSpec;
-  /** PEM. The private key is in the store's secrets, never in this object. */
+  /** The root certificate in PEM. The private key is in the store's secrets, never in this object. */
   readonly rootCACertificate: string;
-  /** Set during a rotation, until every node has a certificate of the next root. */
+  /** The next root. It is set during a rotation, until every node has a certificate of the next root. */
   readonly rootRotation?: RootRotation;
-  /** Increases each time that one manager continues the cluster without the others. Absent for 0. */
+  /** How often one manager has continued the cluster without the others. Absent for 0. */
   readonly generation?: number;
   /** How often an only manager has admitted a second one. Absent for 0. */
   readonly growths?: number;
@@ -172,13 +172,13 @@ export interface Cluster extends ObjectMeta {
   readonly proxy?: ProxySettings;
   /** The stacks whose host names answer with a page. It is no part of a spec, so no deploy or rollback changes it. */
   readonly maintenance?: readonly { readonly stack: string; readonly message: string }[];
-  /** Set by `weft encryption on`. */
+  /** New overlay networks are encrypted. `weft encryption on` sets this. */
   readonly encryptsNewNetworks?: true;
   /** The keys of encrypted networks. Absent until there is such a network. Written by the dispatcher. */
   readonly tunnelKeys?: {
-    /** All nodes make a key for each generation. */
+    /** The present generation. All nodes make a key for each one. */
     readonly generation: number;
-    /** In milliseconds since 1970. */
+    /** The time of the last change, in milliseconds since 1970. */
     readonly changedAt: number;
   };
   /** The latest rebalancing. */

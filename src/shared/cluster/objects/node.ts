@@ -58,7 +58,7 @@ const genericResource = struct("swarm.GenericResource", {
 });
 export type GenericResource = Decoded<typeof genericResource>;
 
-/** Offered by a node, or reserved by a task. */
+/** The generic resources that a node offers, or a task reserves. */
 export const genericResources = unlessEmpty("GenericResources", list(genericResource));
 
 const amounts = {
@@ -84,7 +84,7 @@ export interface TLSInfo {
 
 /** A node's part in encrypted networks. Its private keys exist only in its kernel. */
 export interface NodeEncryption {
-  /** None until the managers ask for one. Two while keys change. */
+  /** The node's public keys. None until the managers ask for one. Two while keys change. */
   readonly keys: readonly { readonly generation: number; readonly publicKey: string }[];
   /** The oldest generation with which the node still sends. */
   readonly sendsWith: number;
@@ -160,7 +160,10 @@ export interface NodeDescription {
   readonly sharedVolumes?: readonly string[];
   /** The records of bind mounts. */
   readonly bindRecords?: readonly EncodedRecord[];
-  /** Those of missing copies come first. Absent in the store, which has `Node.copyRecords`. */
+  /**
+   * The records of the volumes' copies. Those of missing copies come first. Absent in the store, which has
+   * `Node.copyRecords`.
+   */
   readonly copyRecords?: readonly EncodedRecord[];
   /** The host shuts down in order, as for a reboot. Managers keep this until the node can run tasks again. */
   readonly isShuttingDown?: true;
@@ -177,7 +180,7 @@ export interface NodeDescription {
   readonly hiddenRoutes?: readonly HiddenRoute[];
   /** Rules of the mesh that the node's kernel refuses, one sentence each. */
   readonly kernelProblems?: readonly string[];
-  /** Absent while the node's HTTP proxy serves all routes, or is not needed. */
+  /** The problems of the node's HTTP proxy. Absent while the node's HTTP proxy serves all routes, or is not needed. */
   readonly proxyProblems?: readonly ProxyProblem[];
   readonly failingRoutes?: readonly FailingRoute[];
 }
@@ -200,8 +203,8 @@ export interface NodeStatus {
   /** The destination of VXLAN packets, if it differs from `addr`. */
   readonly dataPathAddr?: string;
   /**
-   * Set in the state `unknown` when the daemon has been away for longer than a restart takes: the node's running tasks that do
-   * not answer probes.
+   * The node's running tasks that do not answer probes. It is set in the state `unknown`, when the daemon has been away
+   * for longer than a restart takes.
    */
   readonly lostTasks?: readonly string[];
 }
@@ -232,9 +235,9 @@ export interface VolumePlace {
 /** The record that a replica has its data in a node's copy of a local volume. */
 export interface VolumeClaim {
   readonly volume: string;
-  /** By name, which a stack keeps when it is removed and deployed again. */
+  /** The service by its name, which a stack keeps when it is removed and deployed again. */
   readonly service: string;
-  /** 0 for a job. */
+  /** The replica's slot, or 0 for a job. */
   readonly slot: number;
   /** When the replica first ran on this copy. */
   readonly firstUse?: string;
@@ -256,8 +259,8 @@ export interface SpareCopy {
 }
 
 /**
- * `loss`: a link loses packets at random. `tunnel`: a tunnel loses all packets, or all of one sort. `path`: the node
- * runs, and the leader does not reach it.
+ * The kind of a problem on the network. `loss`: a link loses packets at random. `tunnel`: a tunnel loses all packets, or
+ * all of one sort. `path`: the node runs, and the leader does not reach it.
  */
 export type NetworkProblemKind = "loss" | "tunnel" | "path" | "other";
 
@@ -276,25 +279,28 @@ export interface Node extends ObjectMeta {
   readonly description?: NodeDescription;
   /** Written by the dispatcher. */
   readonly status: NodeStatus;
-  /** Written by the dispatcher, from the node's reports. */
+  /** The ports that the node does not answer. Written by the dispatcher, from the node's reports. */
   readonly portProblems?: readonly PortProblem[];
   /** The node's problems on the network. Written by the dispatcher, from the reports of all nodes. */
   readonly networkProblems?: readonly string[];
   /** The kind of each of these problems, by its text. */
   readonly networkProblemKinds?: Readonly<Record<string, NetworkProblemKind>>;
-  /** The latest ones, the oldest first. Written by the dispatcher. */
+  /** The node's latest silences, the oldest first. Written by the dispatcher. */
   readonly silences?: readonly Silence[];
-  /** Written by local-volumes, and by the API when a user gives up a copy. */
+  /** The replicas that have their data on the node. Written by local-volumes, and by the API when a user gives up a copy. */
   readonly volumeClaims?: readonly VolumeClaim[];
   readonly spareCopies?: readonly SpareCopy[];
   /** The last reported records. They lie outside the description, so they outlast one without records. */
   readonly copyRecords?: readonly EncodedStoredRecord[];
   readonly movedCopies?: readonly MovedCopy[];
-  /** Set from the start of the only manager or a forced cluster, at this revision, until the node's next session. */
+  /**
+   * The node has yet to report its copies. This is set from the start of the only manager or a forced cluster, at this
+   * revision, until the node's next session.
+   */
   readonly unreported?: {
     readonly revision: number;
     readonly exemptions: readonly Exemption[];
-    /** Set if the node was already down. Only these replicas wait for it. */
+    /** The only replicas that wait for the node, if it was already down. */
     readonly only?: readonly VolumeClaim[];
     /** Nothing suggests that the store is old, so tasks wait for the node only while it reconnects. */
     readonly isOrdinary?: true;
@@ -313,7 +319,7 @@ export interface Node extends ObjectMeta {
   readonly ingressAddress?: string;
 }
 
-/** A node's spec must be complete. An absent field is an error here. */
+/** A field with one of several words, whose absence is an error. A node's spec must be complete. */
 function mandatory<const Word extends string>(
   wire: string,
   goType: string,

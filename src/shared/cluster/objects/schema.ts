@@ -62,7 +62,7 @@ export const uint32 = integer("uint32", 0, 2 ** 32 - 1);
 export const uint64 = integer("uint64", 0, Number.MAX_SAFE_INTEGER);
 export const int64 = integer("int64", Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER);
 export const int = integer("int", Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER);
-/** Nanoseconds. Values above 100 days are rounded, by about a microsecond at most. */
+/** A duration in nanoseconds. Values above 100 days are rounded, by about a microsecond at most. */
 export const duration = roundedInt64("time.Duration");
 
 /** An integer in Go's whole range, rounded. The greatest one would be rounded up to 2^63, which no Go client reads. */
@@ -141,7 +141,7 @@ export function list<T>(item: Codec<T>): Codec<readonly T[]> {
   };
 }
 
-/** Keys are the user's own: they are never renamed. */
+/** An object with any keys. They are the user's own, and are never renamed. */
 export function dictionary<T>(item: Codec<T>): Codec<Readonly<Record<string, T>>> {
   const goType = `map[string]${item.goType}`;
   return {

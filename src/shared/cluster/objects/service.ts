@@ -35,12 +35,12 @@ const resourceRequirements = struct("swarm.ResourceRequirements", {
   reservations: optional("Reservations", resources),
   /** Swap space in addition to the memory limit, -1 for no limit. If absent, as much as the memory limit. */
   swapBytes: optional("SwapBytes", int64),
-  /** 0 to 100. The host's value if absent or -1. */
+  /** The tendency to swap, from 0 to 100. The host's value if absent or -1. */
   memorySwappiness: optional("MemorySwappiness", int64),
 });
 export type ResourceRequirements = Decoded<typeof resourceRequirements>;
 
-/** Durations in nanoseconds. The defaults for absent fields are Docker's: any, 5 s, no limit. */
+/** When tasks start again. Durations are in nanoseconds. The defaults for absent fields are Docker's: any, 5 s, no limit. */
 const restartPolicy = struct("swarm.RestartPolicy", {
   condition: defaulted(
     "Condition",
@@ -97,7 +97,7 @@ export const logDriver = struct("swarm.Driver", {
 
 /** An image of a manager's Engine, which nodes copy from each other. */
 export interface PinnedImage {
-  /** As "sha256:…", from that Engine. */
+  /** The image's ID in that Engine, as "sha256:…". */
   readonly id: string;
   /** A digest of the layers and settings. It is the same in both of the Engine's image stores. */
   readonly content: string;
@@ -107,7 +107,7 @@ export interface PinnedImage {
   readonly isSpare?: true;
 }
 
-/** `lost`: no reachable node has the image. `unarchived`: a prune can remove its last copy. */
+/** The problem of a pinned image. `lost`: no reachable node has the image. `unarchived`: a prune can remove its last copy. */
 export type ImageProblem = "lost" | "unarchived";
 
 export const taskSpec = struct("swarm.TaskSpec", {
@@ -117,7 +117,7 @@ export const taskSpec = struct("swarm.TaskSpec", {
   placement: optional("Placement", placement),
   networks: unlessEmpty("Networks", list(networkAttachment)),
   logDriver: optional("LogDriver", logDriver),
-  /** `service update --force` increases it. */
+  /** A counter that `service update --force` increases. */
   forceUpdate: required("ForceUpdate", counter, 0),
   runtime: defaulted("Runtime", textOf("swarm.RuntimeType"), "container"),
   /** Only in requests, which are refused: the Engine plugin that the service would install. */
@@ -127,7 +127,7 @@ export const taskSpec = struct("swarm.TaskSpec", {
 });
 export type TaskSpec = Decoded<typeof taskSpec>;
 
-/** Durations in nanoseconds. Docker's defaults apply to absent fields. */
+/** The settings of an update or a rollback. Durations are in nanoseconds. Docker's defaults apply to absent fields. */
 const updateConfig = struct("swarm.UpdateConfig", {
   parallelism: required("Parallelism", uint64, 0),
   delay: unlessEmpty("Delay", duration),
@@ -150,7 +150,7 @@ const updateConfig = struct("swarm.UpdateConfig", {
 });
 export type UpdateConfig = Decoded<typeof updateConfig>;
 
-/** Exactly one field is set. */
+/** How many tasks a service has. Exactly one field is set. */
 const serviceMode = struct("swarm.ServiceMode", {
   replicated: optional(
     "Replicated",
@@ -174,12 +174,12 @@ export type ServiceMode = Decoded<typeof serviceMode>;
 
 /** The state of a job. Written by the API together with the spec, and by the orchestrator for a schedule. */
 export interface JobStatus {
-  /** Each change of the service increases it. All of the job's tasks run again in each iteration. */
+  /** The job's iteration, which each change of the service increases. All of the job's tasks run again in each iteration. */
   readonly jobIteration: number;
   readonly lastExecution: string;
   /** The stack has gone back to this version. The iteration starts no task, and counts as complete. */
   readonly isSkipped?: true;
-  /** Present with `weft.schedule`. A change of the service then begins no iteration, unless it is forced. */
+  /** The state of the schedule, with `weft.schedule`. A change of the service then begins no iteration, unless it is forced. */
   readonly schedule?: ScheduleStatus;
   readonly lastSuccess?: RunSuccess;
   /** The schedule's first time that no successful run has followed. Absent until that time has come. */
@@ -225,7 +225,7 @@ export type ServiceSpec = Decoded<typeof serviceSpec>;
 
 const virtualIP = struct("swarm.EndpointVirtualIP", {
   networkID: named<NetworkID>("NetworkID"),
-  /** With prefix length, as "10.255.0.7/16". */
+  /** The address with prefix length, as "10.255.0.7/16". */
   addr: omittedWhenEmpty("Addr", text, ""),
 });
 export type VirtualIP = Decoded<typeof virtualIP>;
@@ -290,7 +290,10 @@ export function isUnderWay(status: UpdateStatus | undefined): boolean {
 /** The defaults of `weft deploy` for one update. They are no part of the spec, which stays as its file has it. */
 export interface ReleaseDefaults {
   readonly specVersion: Version;
-  /** The orchestrator removes it if a new task has no room beside the old one. */
+  /**
+   * The update starts each new task before it stops the old one. The orchestrator removes this if a new task has no room
+   * beside the old one.
+   */
   readonly startsFirst?: true;
   /** An update that a failure has paused continues when the new tasks have recovered. */
   readonly resumes?: true;
@@ -308,13 +311,16 @@ export interface Service extends ObjectMeta {
   readonly specVersion: Version;
   readonly jobStatus?: JobStatus;
   /**
-   * Present until `weft promote`, and valid only for this `specVersion`. `previousSpec` is the stable version, and its
-   * new tasks get `stableVersion`. Written by the API.
+   * The update's canary. It is present until `weft promote`, and valid only for this `specVersion`. `previousSpec` is the
+   * stable version, and its new tasks get `stableVersion`. Written by the API.
    */
   readonly canary?: { readonly specVersion: Version; readonly stableVersion: Version };
-  /** Valid only for its `specVersion`, so Docker's commands keep Docker's defaults. Written by a release and its undo. */
+  /**
+   * The defaults of a release. They are valid only for its `specVersion`, so Docker's commands keep Docker's defaults.
+   * Written by a release and its undo.
+   */
   readonly releaseDefaults?: ReleaseDefaults;
-  /** Written by the autoscaler, which also sets the number of replicas in `spec`. */
+  /** The autoscaler's state. Written by the autoscaler, which also sets the number of replicas in `spec`. */
   readonly autoscaling?: Autoscaling;
   /** Written by the allocator. */
   readonly endpoint?: Endpoint;

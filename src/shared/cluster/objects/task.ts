@@ -9,7 +9,10 @@ import type { Endpoint, TaskSpec } from "./service.ts";
 import type { PortRange, TaskFindings } from "./task-findings.ts";
 import type { VolumeAttachment } from "./volume.ts";
 
-/** In order. A task's state never goes back (SwarmKit: design/task_model.md). `remove` is only a desired state. */
+/**
+ * The states of a task, in order. A task's state never goes back (SwarmKit: design/task_model.md). `remove` is only a
+ * desired state.
+ */
 export const TASK_STATES = [
   "new",
   "pending",
@@ -53,21 +56,21 @@ export interface TaskStatus {
   /** Docker's text, such as "started", "preparing" or "pending task scheduling". */
   readonly message: string;
   readonly err?: string;
-  /** Set on a new task: its networks without a free address. */
+  /** The networks without a free address for a new task. */
   readonly fullNetworks?: readonly NetworkID[];
   readonly containerStatus?: ContainerStatus;
   /** Host-mode ports as the node has published them. */
   readonly portStatus?: { readonly ports: readonly PortConfig[] };
   /** The health check fails. The task gets no new connections and is about to be stopped. */
   readonly unhealthy?: true;
-  /** Set on a stopping task when its connections have ended or used up their time. It gets no new connections. */
+  /** A stopping task's connections have ended or used up their time. It gets no new connections. */
   readonly renewed?: true;
   /**
-   * Set on an ended task that was interrupted by a restart of its container, its Engine or its host. Also set on a
-   * running task that is about to end with its host. It gets no new connections.
+   * The task has ended by a restart of its container, its Engine or its host. Or it runs, and is about to end with its
+   * host. It gets no new connections.
    */
   readonly interrupted?: true;
-  /** Set on a starting task without a health check. Others may look for it before it listens. */
+  /** The task is starting, and has no health check. Others may look for it before it listens. */
   readonly unchecked?: true;
   /** The task has passed a health check, which may be its image's, and has begun to run. */
   readonly passedCheck?: true;
@@ -80,9 +83,9 @@ export interface TaskStatus {
 }
 
 export interface NetworkAttachment {
-  /** `overlay` marks a user's network, in which tasks are bridged. In the ingress network they are routed. */
+  /** The network. `overlay` marks a user's network, in which tasks are bridged. In the ingress network they are routed. */
   readonly network: { readonly id: NetworkID; readonly name: string; readonly overlay?: true };
-  /** With prefix length, as "10.255.0.9/16". */
+  /** The task's addresses with prefix length, as "10.255.0.9/16". */
   readonly addresses: readonly string[];
 }
 
@@ -126,15 +129,15 @@ export interface Orchestration {
   readonly restartCount?: number;
   /** The series of failures directly before this task, and how long the last failed task lived. */
   readonly failures?: { readonly inRow: number; readonly lastLifeMs: number };
-  /** Set on a successor in a rebalancing. The task with this ID keeps the slot until this one has proved to work. */
+  /** The predecessor of this task in a rebalancing. It keeps the slot until this one has proved to work. */
   readonly onTrialFor?: TaskID;
-  /** Set on an update's canary until it is promoted: its share of new connections, from 0 to 100. */
+  /** A canary's share of new connections, from 0 to 100. It is set until the promotion. */
   readonly canaryPercent?: number;
   /** When the task was first seen running, if an update or a rebalancing monitors it. */
   readonly runningAt?: string;
-  /** Set on an update's new task until it listens on one of these ports. Its node keeps it `starting` meanwhile. */
+  /** The ports for which an update's new task waits. Its node keeps it `starting` until it listens on one of them. */
   readonly awaitedPorts?: AwaitedPorts;
-  /** Set on an update's new task if no old task listens on a port that its image exposes. Its node does not wait for one. */
+  /** The task is new in an update, and no old task listens on a port that its image exposes. Its node does not wait for one. */
   readonly followsWorkers?: true;
 }
 
@@ -163,14 +166,17 @@ export interface OneOff extends Pick<Task, "serviceID" | "serviceAnnotations" | 
 export interface Task extends ObjectMeta {
   readonly id: TaskID;
   readonly serviceID: ServiceID;
-  /** From 1 in a replicated service. Absent in a global service, which has one task for each node. */
+  /** The replica's number, from 1 in a replicated service. Absent in a global service, which has one task for each node. */
   readonly slot?: number;
   /**
    * The revision in which the task was created. It gives the order of tasks even if clocks were changed. A task without
    * it is ordered by its time.
    */
   readonly madeAt?: number;
-  /** Written by the scheduler, and by the orchestrator for global services and for tasks that stay with their data. */
+  /**
+   * The task's node. Written by the scheduler, and by the orchestrator for global services and for tasks that stay with
+   * their data.
+   */
   readonly nodeID?: NodeID;
   readonly spec: TaskSpec;
   /** The service's `specVersion` for this `spec`. A successor that keeps its version keeps this too. */
@@ -181,7 +187,7 @@ export interface Task extends ObjectMeta {
   readonly jobIteration?: number;
   /** The service's name and labels when the task was created, so that a task can be shown without its service. */
   readonly serviceAnnotations: { readonly name: string; readonly labels: Labels };
-  /** Set on a task of `weft run`. The leader's `OneOffs` then takes the orchestrator's part. */
+  /** The service that a task of `weft run` imitates. The leader's `OneOffs` then takes the orchestrator's part. */
   readonly oneOff?: OneOff;
   /** Written by the orchestrator. */
   readonly desiredState: TaskState;

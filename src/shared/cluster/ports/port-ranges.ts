@@ -6,12 +6,12 @@ export interface Port {
   readonly port: number;
 }
 
-/** TCP first. */
+/** Orders ports by protocol and number, TCP first. */
 export function byProtocolAndPort(a: Port, b: Port): number {
   return PORT_PROTOCOLS.indexOf(a.protocol) - PORT_PROTOCOLS.indexOf(b.protocol) || a.port - b.port;
 }
 
-/** The ports may come in any order, and more than once. */
+/** The ranges of these ports. The ports may come in any order, and more than once. */
 export function rangesOf(ports: readonly Port[]): readonly PortRange[] {
   const ranges: { protocol: PortProtocol; first: number; last: number }[] = [];
   for (const { protocol, port } of ports.toSorted(byProtocolAndPort)) {
@@ -42,7 +42,7 @@ export function portCount(ranges: readonly PortRange[]): number {
   return ranges.reduce((count, { first, last }) => count + last - first + 1, 0);
 }
 
-/** As "80/tcp" or "10000-12000/udp". */
+/** The range as "80/tcp" or "10000-12000/udp". */
 export function rangeText({ protocol, first, last }: PortRange): string {
   return `${first === last ? first : `${first}-${last}`}/${protocol}`;
 }

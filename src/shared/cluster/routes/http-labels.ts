@@ -31,17 +31,17 @@ export const OTHER_NAMES = "all other names";
 
 /** The requests that a service gets from the nodes' proxies. */
 export interface HttpRoute {
-  /** Absent for the service's main route. */
+  /** The route's name. Absent for the service's main route. */
   readonly name?: string;
   /** The route has no hosts, and gets all requests of its scheme that no other route has. */
   readonly isDefault?: true;
-  /** In lower-case ASCII, each once. In `*.example.com` the star stands for one part of a name. */
+  /** The host names in lower-case ASCII, each once. In `*.example.com` the star stands for one part of a name. */
   readonly hosts: readonly string[];
-  /** As `/api`, which includes `/api/users` but not `/apis`. As `canonicalPath` writes it. Absent for all paths. */
+  /** The path, as `/api`, which includes `/api/users` but not `/apis`. As `canonicalPath` writes it. Absent for all paths. */
   readonly path?: string;
   /** The tasks' port. Absent for a redirect. */
   readonly port?: number;
-  /** Absent if the tasks speak plain HTTP. */
+  /** The tasks' scheme. Absent if they speak plain HTTP. */
   readonly scheme?: "https";
   readonly options?: RouteOptions;
   readonly tls: RouteTLS;
@@ -52,10 +52,10 @@ export interface HttpRoute {
 }
 
 export interface RouteOptions {
-  /** As `parseRedirect` writes it. */
+  /** The target of a redirect, as `parseRedirect` writes it. */
   readonly redirect?: string;
   readonly strip?: true;
-  /** The name of a secret, as the label has it. */
+  /** The name of the secret with the route's users, as the label has it. */
   readonly auth?: string;
   readonly requestHeaders?: readonly Header[];
   readonly responseHeaders?: readonly Header[];
@@ -66,12 +66,15 @@ export interface RouteOptions {
   readonly maintenance?: string;
 }
 
-/** A damaged service may lack its spec or its labels. */
+/** Whether the spec has a label of a route. A damaged service may lack its spec or its labels. */
 export function hasRouteLabels(spec: Pick<ServiceSpec, "labels"> | undefined): boolean {
   return Object.keys(spec?.labels ?? {}).some((key) => key.startsWith(HTTP_PREFIX));
 }
 
-/** The main route comes first. With one wrong label there is none, or `/` would get the requests of a protected path. */
+/**
+ * The service's routes, the main one first. With one wrong label there is none, or `/` would get the requests of a
+ * protected path.
+ */
 export function httpRoutesOf(spec: ServiceSpec): readonly HttpRoute[] {
   return readRoutes(spec).routes;
 }
@@ -109,7 +112,7 @@ interface ReadRoutes {
 }
 
 const NO_ROUTES: ReadRoutes = { routes: [], problems: [] };
-/** A further route takes these from the main route, unless it has its own. */
+/** The labels that a further route takes from the main route, unless it has its own. */
 const INHERITED: ReadonlySet<Label> = new Set([
   LABELS.httpHost,
   LABELS.httpPort,
@@ -184,7 +187,7 @@ function routeOf(spec: ServiceSpec, name: string): HttpRoute {
   };
 }
 
-/** No label can give a route one of these names. */
+/** The names of the default routes. No label can give a route one of them. */
 export const DEFAULT_ROUTES = { http: "default.http", https: "default.https" } as const;
 
 function defaultRoutesOf(labels: Labels): readonly HttpRoute[] {
@@ -277,7 +280,7 @@ export function portsTakenFromProxy({ endpointSpec }: ServiceSpec): readonly Por
   );
 }
 
-/** As `shop.example.com/api`, for each name. Only one service can have each of them. */
+/** The route's names, as `shop.example.com/api`. Only one service can have each of them. */
 export function routeNames({ hosts, path = "", isDefault, scheme }: HttpRoute): readonly string[] {
   if (isDefault && scheme === undefined) return [OTHER_NAMES];
   return hosts.map((host) => `${host}${path}`);

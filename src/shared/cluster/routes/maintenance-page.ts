@@ -2,7 +2,7 @@
 
 export const DEFAULT_MESSAGE = "This site is down for maintenance. Please try again later.";
 
-/** The text shares one command of HAProxy with the route's headers. */
+/** The size of a page's text, which shares one command of HAProxy with the route's headers. */
 export const MESSAGE_BYTES_MAX = 2_000;
 
 export function isPageMessage(text: string): boolean {

@@ -12,13 +12,13 @@ const PACKS = "/run/weft/packs";
 const SOURCE = /^\/run\/weft\/packs\/([^/]+)$/;
 const PART = /^\/run\/weft\/packs\/([^/]+)\/(\d+)$/;
 
-/** A project sends at most this much. Each task has its files in memory. */
+/** The size of all that a project sends. Each task has its files in memory. */
 export const PACK_BYTES_MAX = 10 * 1024 * 1024;
 
 /** The suffix of a target whose files the node copies into the volume at the same path. Two mounts cannot have equal targets. */
 export const INTO_VOLUME = "/.";
 
-/** `path` is relative, and "." for the first entry. A directory precedes its content. */
+/** A file, directory or link of a pack. `path` is relative, and "." for the first entry. A directory precedes its content. */
 export type PackEntry = { readonly path: string } & (
   | { readonly kind: "directory"; readonly mode: number }
   | {
@@ -56,7 +56,7 @@ export function packSource(key: string): string {
   return `${PACKS}/${key}`;
 }
 
-/** Undefined for other mounts. */
+/** The key of the pack that a mount names. Undefined for other mounts. */
 export function packKeyOf({ type, source = "" }: Mount): string | undefined {
   return type === "bind" ? SOURCE.exec(source)?.[1] : undefined;
 }
@@ -66,7 +66,7 @@ export function isCopied(mount: Mount): boolean {
   return mount.target.endsWith(INTO_VOLUME) && packKeyOf(mount) !== undefined;
 }
 
-/** Undefined for the target of an ordinary config or secret. */
+/** The pack and the part that a target names. Undefined for that of an ordinary config or secret. */
 export function packPartOf(
   target: string,
 ): { readonly key: string; readonly number: number } | undefined {
@@ -74,14 +74,14 @@ export function packPartOf(
   return key === undefined ? undefined : { key, number: Number(number) };
 }
 
-/** One line of JSON with the sizes, and then the contents. Equal files give equal bytes on every machine. */
+/** The bytes of a pack: one line of JSON with the sizes, and then the contents. Equal files give equal bytes on every machine. */
 export function encodePack(entries: readonly PackEntry[]): Buffer {
   const sized = entries.map((it) => (it.kind === "file" ? { ...it, data: it.data.length } : it));
   const contents = entries.flatMap((it) => (it.kind === "file" ? [it.data] : []));
   return Buffer.concat([Buffer.from(`${JSON.stringify(sized)}\n`), ...contents]);
 }
 
-/** Each entry lies in a directory of the pack, so none leads out of it. */
+/** Reads a pack. Each entry lies in a directory of the pack, so none leads out of it. */
 export function decodePack(bytes: Buffer): readonly PackEntry[] {
   let at = bytes.indexOf("\n") + 1;
   const parsed = v.safeParse(index, bytes.subarray(0, at).toString());

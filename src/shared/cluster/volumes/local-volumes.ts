@@ -37,7 +37,7 @@ export function sourceOf(task: Task, mount: Mount): string {
   return directoryNameOf(task, ANY_NODE, mount) ?? OF_NODE;
 }
 
-/** A service without a wait for its node declares its volumes as caches. */
+/** Whether the service's tasks follow their volumes. A service without a wait for its node declares its volumes as caches. */
 export function followsVolumes(labels: Labels): boolean {
   return LABELS.volumes.of(labels) === "stay" || LABELS.failover.of(labels)?.ms !== 0;
 }

@@ -38,14 +38,20 @@ export type Layout = readonly {
   readonly gid: number;
 }[];
 
-/** As "755:1000:1000:. 700:1000:1000:logs". The paths are escaped, so none looks like a template. */
+/**
+ * The layout as a label's text, as "755:1000:1000:. 700:1000:1000:logs". The paths are escaped, so none looks like a
+ * template.
+ */
 export function layoutText(layout: Layout): string {
   return layout
     .map(({ path, mode, uid, gid }) => `${mode.toString(8)}:${uid}:${gid}:${encodeURI(path)}`)
     .join(" ");
 }
 
-/** Undefined if the project lacked the directory. No path leads out of the volume. */
+/**
+ * The directories that the volume begins with. Undefined if the project lacked the directory. No path leads out of the
+ * volume.
+ */
 export function layoutOf({ volumeOptions }: Mount): Layout | undefined {
   return volumeOptions?.labels?.[LAYOUT_LABEL]?.split(" ").flatMap((entry) => {
     const [, mode = "", uid, gid, escaped] = /^([0-7]{1,3}):(\d+):(\d+):(.+)$/.exec(entry) ?? [];

@@ -2,7 +2,7 @@
 import { posix } from "node:path";
 import { isAtOrBelow } from "../../../base/disk/host-path.ts";
 
-/** /var/run is a link to /run. */
+/** The temporary directories. /var/run is a link to /run. */
 const TEMPORARY = ["/tmp", "/var/tmp", "/run", "/var/run", "/var/cache"];
 
 export function isTemporaryPath(path: string): boolean {

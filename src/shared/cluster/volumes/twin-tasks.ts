@@ -33,8 +33,9 @@ export function twinMountOf(task: Task, other: Task): Mount | undefined {
 }
 
 /**
- * One report is enough for one repository. Otherwise the first task waits for a missing report, if that is its own or the
- * other task may start. A web server beside an app declares no `VOLUME` there, and is no twin.
+ * Whether both tasks' images declare the mount as a `VOLUME`. One report is enough for one repository. Otherwise the first
+ * task waits for a missing report, if that is its own or the other task may start. A web server beside an app declares no
+ * `VOLUME` there, and is no twin.
  */
 export function isDeclaredByBoth(task: Task, other: Task, mount: Mount): boolean {
   if (!isDeclared(task, mount) && !isDeclared(other, mount)) return false;

@@ -141,7 +141,7 @@ function decodeConfig(message: Either<MeshMessage, OverlayMessage>): NetworkConf
   });
 }
 
-/** Without the fields that only the node sets. */
+/** A service without the fields that only the node sets. */
 type SentService = Omit<MeshService, "awaited">;
 type SentEndpoint = Omit<MeshEndpoint, "silent">;
 
@@ -265,8 +265,8 @@ function decodeEndpoint(
 }
 
 /**
- * `encodePort` and `decodePort` do not compile if a property of a port is missing. `leaving` has no field in the
- * message, because the service has a separate list for these ports.
+ * Encodes a port. `encodePort` and `decodePort` do not compile if a property of a port is missing. `leaving` has no field
+ * in the message, because the service has a separate list for these ports.
  */
 function encodePort({ allowedSources = [], boundTo = [], ...port }: MeshPort) {
   const { protocol, publishedPort, targetPort, leaving, sharer } = port;

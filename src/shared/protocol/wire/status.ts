@@ -39,18 +39,18 @@ import {
 } from "../gen/weft_pb.ts";
 import { decodeFindings, encodeFindings } from "./findings.ts";
 
-/** Longer texts are cut. They are for a line of `service ps`, and the store keeps them. */
+/** The length at which a status' texts are cut. They are for a line of `service ps`, and the store keeps them. */
 const TEXT_LENGTH_MAX = 4_096;
-/** Reported port conflicts. There are no more ports. */
+/** The number of reported port conflicts. There are no more ports. */
 const PORT_PROBLEMS_MAX = 65_536;
-/** Reported problems with peers. A node that reaches no peer reports one problem. */
+/** The number of reported problems with peers. A node that reaches no peer reports one problem. */
 const PEER_PROBLEMS_MAX = 1_024;
-/** The text becomes part of a node's status message. */
+/** The length of a problem's detail, which becomes part of a node's status message. */
 const DETAIL_LENGTH_MAX = 256;
-/** Longer times and container IDs are refused, since the store keeps them. */
+/** The length of a time or a container's ID. Longer ones are refused, since the store keeps them. */
 const WORD_LENGTH_MAX = 128;
 
-/** Without the fields that only managers set. */
+/** A status without the fields that only managers set. */
 type ReportedStatus = Omit<TaskStatus, "fullNetworks">;
 
 export function encodeStatus({ taskID, status }: TaskStatusUpdate): TaskStatusReport {
@@ -103,7 +103,10 @@ export function decodeStatus(message: TaskStatusReport): TaskStatusUpdate {
   return { taskID: message.taskId, status };
 }
 
-/** A newer node may report a state that this manager does not know. Such a status costs no other one. */
+/**
+ * Decodes each status by itself. A newer node may report a state that this manager does not know. Such a status costs no
+ * other one.
+ */
 export function decodeStatuses(messages: readonly TaskStatusReport[]): {
   readonly statuses: readonly TaskStatusUpdate[];
   readonly refused: readonly RefusedStatus[];
@@ -141,7 +144,7 @@ export function encodePeerProblems(problems: readonly PeerProblem[]): PeerProble
   });
 }
 
-/** Kinds that this manager does not know are ignored. */
+/** Decodes the problems with peers, and ignores the kinds that this manager does not know. */
 export function decodePeerProblems(message: PeerProblemsMessage): readonly PeerProblem[] {
   return message.problems.slice(0, PEER_PROBLEMS_MAX).flatMap(({ kind, peer, detail }) => {
     const known = PEER_PROBLEM_KINDS.find((each) => each === kind);
@@ -153,7 +156,7 @@ export function decodePeerProblems(message: PeerProblemsMessage): readonly PeerP
   });
 }
 
-/** States that only an agent sets. Managers set the earlier ones, `remove` and `orphaned`. */
+/** Decodes a state, which must be one that only an agent sets. Managers set the earlier ones, `remove` and `orphaned`. */
 function decodeReportedState(text: string): TaskState {
   const state = TASK_STATES.find((known) => known === text);
   const isAgents =

@@ -11,6 +11,6 @@ export interface NotifyAnswer {
 
 export interface ReceiverAnswer {
   readonly Host: string;
-  /** Present if the last request has failed. */
+  /** The error of the last request, if that has failed. */
   readonly Failure?: string;
 }

@@ -45,7 +45,7 @@ export function getNotify(call: ApiCall): Answer {
   return { status: 200, body };
 }
 
-/** The leader tries each new URL first, so a wrong one is refused and changes nothing. */
+/** Sets the receivers. The leader tries each new URL first, so a wrong one is refused and changes nothing. */
 export async function postNotify(call: ApiCall): Promise<Answer> {
   const request = await readRequest(call, notifyRequest);
   const [url, heartbeat] = [request.url, request.heartbeat].map(checkedURL);

@@ -46,18 +46,18 @@ export function sightingOf(snapshot: Snapshot, why: WhyAnswer, sinceMs: number):
   };
 }
 
-/** A cluster has no name of its own. */
+/** Names the cluster by its nodes, because it has no name of its own. */
 export function clusterNameOf(snapshot: Snapshot): string {
   return namesOf(snapshot.list("node"));
 }
 
-/** Such a release has its own message. */
+/** Whether the last release of the service's stack has failed. Such a release has its own message. */
 function hasFailedRelease(snapshot: Snapshot, { ID }: WhyService): boolean {
   const stack = stackOf(snapshot.get("service", ID)?.spec ?? { labels: {} });
   return releasesOf(snapshot, stack ?? "").at(-1)?.state.kind === "failed";
 }
 
-/** A failure's reason and output stay in the cluster, because they can quote a log. */
+/** The releases that have failed since that time. Their reason and output stay in the cluster, because they can quote a log. */
 function failedReleases(snapshot: Snapshot, sinceMs: number): ReadonlyMap<string, FailedRelease> {
   const failed = new Map<string, FailedRelease>();
   for (const { stack, number, createdAt, user, state } of [

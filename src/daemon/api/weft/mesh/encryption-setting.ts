@@ -24,7 +24,7 @@ export interface EncryptionSettingAnswer {
   readonly Unencrypted: readonly string[];
   /** The steps that encrypt the networks which have not opted out. Absent without such networks. */
   readonly Steps?: string;
-  /** Set if those networks' packets cross between public addresses. */
+  /** The warning that those networks' packets cross between public addresses, if they do. */
   readonly Warning?: string;
 }
 
@@ -51,7 +51,10 @@ export async function postEncryptionOn({ context }: ApiCall): Promise<Answer> {
   });
 }
 
-/** Encrypted networks stay so, except for the ingress network of an unused cluster. That undoes the choice of `swarm init`. */
+/**
+ * Turns the setting off. Encrypted networks stay so, except for the ingress network of an unused cluster. That undoes the
+ * choice of `swarm init`.
+ */
 export async function postEncryptionOff({ context }: ApiCall): Promise<Answer> {
   return await requireManager(context).store.update((tx) => {
     switchEncryption(tx, false);

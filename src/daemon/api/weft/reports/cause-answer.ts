@@ -13,7 +13,7 @@ export interface CauseAnswer {
   readonly Kind: CauseKind;
   readonly Severity: Severity;
   readonly Problem: string;
-  /** Empty if none is known. */
+  /** The advice. Empty if none is known. */
   readonly Fix: string;
   /** Without a fix: what was checked. */
   readonly Checked?: string;

@@ -14,7 +14,7 @@ export interface OverviewAnswer {
   readonly Releases?: Readonly<Record<string, OverviewRelease>>;
   /** The names of the stacks in maintenance. Absent for none. */
   readonly Maintenance?: readonly string[];
-  /** Absent while snapshots are disabled. */
+  /** The state of the snapshots. Absent while snapshots are disabled. */
   readonly Snapshots?: OverviewSnapshots;
   /** Counters since each daemon's start, by node ID and port ("tcp/8080"): connections, and bytes in both directions. */
   readonly Traffic: Readonly<Record<string, Readonly<Record<string, readonly [number, number]>>>>;
@@ -94,7 +94,7 @@ export interface OverviewService {
   readonly Summary: string;
   /** With `weft.scale.max`: the range, and the last decision with its reason. */
   readonly Scaling?: readonly string[];
-  /** The worst first. */
+  /** Its problems, the worst first. */
   readonly Causes: readonly CauseAnswer[];
   /** Facts that are no problems. */
   readonly Remarks?: readonly string[];
@@ -103,7 +103,7 @@ export interface OverviewService {
   /** A job's tasks in its present iteration. Failed ones are not tried again. */
   readonly Job?: { readonly Completed: number; readonly Failed: number; readonly Total: number };
   readonly Ports: readonly OverviewPort[];
-  /** Absent for none. */
+  /** Its floating addresses with their holders. Absent for none. */
   readonly Floating?: readonly Pick<FloatingAddressAnswer, "Address" | "Holder">[];
   /** Its host names with their path, as "shop.example.com/api". The first 20. */
   readonly Routes?: readonly string[];

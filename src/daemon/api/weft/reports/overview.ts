@@ -53,10 +53,10 @@ import type {
   OverviewTask,
 } from "./overview-answer.ts";
 
-/** Tasks that ended longer ago, and earlier events, are left out. A task stays while a cause names it. */
+/** The time for which ended tasks and events are shown. A task stays while a cause names it. */
 const MS_SHOWN = 15 * 60_000;
 
-/** Further host names of a service are left out. */
+/** The number of a service's host names that are shown. */
 const ROUTES_SHOWN = 20;
 
 export async function getOverview(call: ApiCall): Promise<Answer> {

@@ -27,13 +27,13 @@ export async function getStats({ context, query }: ApiCall): Promise<Answer> {
   };
 }
 
-/** A name stands for a stack and for a service, as in `weft why`. */
+/** The services that a name stands for. A name stands for a stack and for a service, as in `weft why`. */
 function serviceIDsOf(snapshot: Snapshot, reference: string): readonly string[] {
   const named = snapshot.list("service").filter((service) => standsFor(reference, service));
   return (named.length > 0 ? named : [findService(snapshot, reference)]).map(({ id }) => id);
 }
 
-/** With `serviceIDs`, only the tasks of these services count. */
+/** The answer from the nodes' reports. With `serviceIDs`, only the tasks of these services count. */
 export function statsOf(
   snapshot: Snapshot,
   usage: ReadonlyMap<string, NodeUsage>,
@@ -82,7 +82,7 @@ function hostOf(usage: NodeUsage | undefined): Pick<NodeStats, "MemoryAvailableB
   });
 }
 
-/** A node's report counts only for its own tasks. */
+/** The node's tasks with their usage. Its report counts only for its own tasks. */
 function tasksOn(snapshot: Snapshot, nodeID: string, usage: NodeUsage | undefined): TaskStats[] {
   const measured = new Map(
     typeof usage === "object" ? usage.tasks.map((one) => [one.taskID, one]) : [],

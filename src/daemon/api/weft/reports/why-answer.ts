@@ -3,7 +3,7 @@ import type { DeployState } from "../../../../manager/causes/cause.ts";
 import type { CauseAnswer, Condition } from "./cause-answer.ts";
 
 export interface WhyAnswer {
-  /** Sorted by name. */
+  /** The services, sorted by name. */
   readonly Services: readonly WhyService[];
   /** Nodes with a problem. A node that was asked for is listed in any case. Empty for a service or stack. */
   readonly Nodes: readonly WhyNode[];
@@ -23,7 +23,7 @@ export interface WhyService {
   readonly Restarts: number;
   /** With `weft.scale.max`: the range, and the last decision with its reason. */
   readonly Scaling?: readonly string[];
-  /** The worst first. */
+  /** Its problems, the worst first. */
   readonly Causes: readonly WhyCause[];
   /** Facts that may be intended or may pass. They are no problems. */
   readonly Remarks?: readonly string[];
@@ -33,7 +33,7 @@ export interface WhyService {
   readonly Waits?: readonly string[];
   /** The state of its last deploy. */
   readonly Deploy: DeployState;
-  /** Set if its last change is a rollback. */
+  /** The kind of rollback, if its last change is one. */
   readonly Rollback?: "automatic" | "manual";
 }
 

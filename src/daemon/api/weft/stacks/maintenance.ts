@@ -31,7 +31,10 @@ const maintenanceRequest = struct("weft.MaintenanceRequest", {
   message: optional("Message", text),
 });
 
-/** Answers when the nodes have the change. Without a message, a page that is up keeps its text. */
+/**
+ * Turns a stack's maintenance on or off. Answers when the nodes have the change. Without a message, a page that is up
+ * keeps its text.
+ */
 export async function postMaintenance(call: ApiCall): Promise<Answer> {
   const stack = param(call, "name");
   const { isOn, message } = await readRequest(call, maintenanceRequest);

@@ -2,7 +2,7 @@
 
 /** The answer of `/weft/stacks/NAME/remove`. */
 export interface RemovalAnswer {
-  /** As "service shop_web". */
+  /** The removed objects, as "service shop_web". */
   readonly Removed: readonly string[];
   /** One sentence for each object that something outside the stack uses. */
   readonly Kept: readonly string[];
@@ -10,7 +10,7 @@ export interface RemovalAnswer {
 
 /** The answer of `/weft/stacks/NAME/volumes`. */
 export interface StackVolumesAnswer {
-  /** By name and node. */
+  /** The stack's volumes, sorted by name and node. */
   readonly Volumes: readonly StackVolume[];
   /** The nodes whose volumes are unknown. */
   readonly Silent: readonly { readonly Hostname: string; readonly Reason: string }[];

@@ -33,7 +33,7 @@ export function getStackAddresses(call: ApiCall): Answer {
   return { status: 200, body };
 }
 
-/** A name answers in plain HTTP until it has a certificate. */
+/** The URLs of the service's host names. A name answers in plain HTTP until it has a certificate. */
 function urlsOf(snapshot: Snapshot, { spec }: Service, nowMs: number): readonly Address[] {
   return httpRoutesOf(spec).flatMap(({ hosts, path = "/", tls }) =>
     hosts.map((host) => {
@@ -45,7 +45,7 @@ function urlsOf(snapshot: Snapshot, { spec }: Service, nowMs: number): readonly 
 
 /** A published port at one address. */
 interface Listener extends Port {
-  /** Empty if the node's own address may not answer. */
+  /** The address at which the port answers. Empty if the node's own address may not answer. */
   readonly host: string;
   readonly scope: string | undefined;
   readonly targetPort: number;
@@ -53,7 +53,7 @@ interface Listener extends Port {
   readonly isOpen: boolean;
 }
 
-/** Consecutive ports that answer at the same addresses are one range. */
+/** The addresses of the service's published ports. Consecutive ports that answer at the same addresses are one range. */
 function portsOf(snapshot: Snapshot, service: Service, own: Node | undefined): readonly Address[] {
   const listeners = (service.endpoint?.ports ?? []).flatMap((port) =>
     listenersOf(snapshot, service, port, own),

@@ -6,7 +6,7 @@ export interface PlanRequest {
   readonly Networks: readonly unknown[];
   readonly Secrets: readonly unknown[];
   readonly Configs: readonly unknown[];
-  /** Their secrets and configs count by name, because new ones have no ID yet. */
+  /** The services' specs. Their secrets and configs count by name, because new ones have no ID yet. */
   readonly Services: readonly unknown[];
   /** The deploy first removes the stack's other services. */
   readonly Prune: boolean;
@@ -14,7 +14,7 @@ export interface PlanRequest {
   readonly Inactive?: readonly string[];
   /** By the service's name, the header X-Registry-Auth. An empty one removes the stored login, and an absent one keeps it. */
   readonly Logins?: Readonly<Record<string, string>>;
-  /** Their paths from the first file's directory. */
+  /** The paths of the stack's files, from the first file's directory. */
   readonly Files?: readonly string[];
   /** The same for the files with variables, such as `.env`. */
   readonly EnvFiles?: readonly string[];
@@ -27,7 +27,7 @@ export interface PlanRequest {
 }
 
 export interface RollbackRequest {
-  /** By default, the last good release before the one that runs. */
+  /** The release to return to. By default, the last good release before the one that runs. */
   readonly Number?: number;
   /** An older image may open stored files too. */
   readonly Force?: boolean;
@@ -38,13 +38,13 @@ export interface RollbackRequest {
 export interface KeptImageAnswer {
   readonly Service: string;
   readonly Image: string;
-  /** As in the service's placement. */
+  /** The image's platforms, as in the service's placement. */
   readonly Platforms?: readonly object[];
 }
 
 export interface StackAddress {
   readonly Service: string;
-  /** As "https://shop.example.com/", "192.0.2.1:8080/tcp", or "192.0.2.1:10000-12000/udp". */
+  /** The address, as "https://shop.example.com/", "192.0.2.1:8080/tcp", or "192.0.2.1:10000-12000/udp". */
   readonly Address: string;
   /** For a port: where else it answers, as "every node". */
   readonly Scope?: string;
@@ -71,7 +71,7 @@ export interface ReleaseAnswer {
   readonly Canary?: string;
   /** It has failed, and its services have recovered without a change. */
   readonly Recovered?: true;
-  /** Present if it has failed. */
+  /** The details, if it has failed. */
   readonly Failure?: FailureAnswer;
 }
 
@@ -89,7 +89,7 @@ export interface FailureAnswer {
 export interface StayAnswer {
   readonly Service: string;
   readonly As: "database" | "job" | "new" | "refused";
-  /** For `refused`. */
+  /** The cluster's reason, for `refused`. */
   readonly Reason?: string;
 }
 

@@ -10,7 +10,7 @@ import { requireManager } from "../../request/manager.ts";
 
 const pullRequest = struct("weft.PullRequest", {
   image: required("Image", text, ""),
-  /** As in the header X-Registry-Auth. */
+  /** The login, as in the header X-Registry-Auth. */
   login: required("Login", text, ""),
 });
 

@@ -20,7 +20,10 @@ import type {
 } from "./removal-answers.ts";
 import { unknownStack } from "./unknown-stack.ts";
 
-/** The nodes know the volumes by their labels, also those of services that have left the stack's file. With `required=true`, a stack without any object is an error. */
+/**
+ * Lists a stack's volumes. The nodes know them by their labels, also those of services that have left the stack's file.
+ * With `required=true`, a stack without any object is an error.
+ */
 export async function listStackVolumes(call: ApiCall): Promise<Answer> {
   const stack = param(call, "name");
   const manager = requireLeader(call.context);

@@ -20,8 +20,8 @@ import type { ApiCall } from "../../request/call.ts";
 import { requireManager } from "../../request/manager.ts";
 
 /**
- * The manager knows an image's `VOLUME`s from a service that has had a task, or from its own Engine. Otherwise the plan
- * passes, and the orchestrator keeps the second service waiting.
+ * The refusals of such pairs of services. The manager knows an image's `VOLUME`s from a service that has had a task, or
+ * from its own Engine. Otherwise the plan passes, and the orchestrator keeps the second service waiting.
  */
 export async function twinRefusals(
   call: ApiCall,
@@ -48,7 +48,7 @@ export async function twinRefusals(
   return refusals;
 }
 
-/** Other constraints or a template may give two services different files. */
+/** The pairs of services that may write the same files. Other constraints or a template may give two services different files. */
 function pairsOf(specs: readonly ServiceSpec[]) {
   const writers = specs
     .filter((spec) => !isJob(spec) && followsVolumes(spec.labels) && !allowsTwins(spec))

@@ -24,7 +24,7 @@ import { isComposeService } from "../../../../shared/cluster/volumes/project-mou
 import { IDENTITY_NAME, RSYNC_PORT, VOLUMES_PATH } from "./move-answer.ts";
 
 export interface PartsInit {
-  /** Begins the objects' names. */
+  /** The beginning of the objects' names. */
   readonly name: string;
   readonly network: string;
   /** A key and its certificate. Each side accepts only a peer that has them too. */
@@ -43,7 +43,7 @@ uid = 0
 gid = 0
 `;
 const TLS = "cert=/run/secrets/identity,cafile=/run/secrets/identity,verify=1";
-/** A peer that does not answer for 30 s ends the copy. */
+/** The limits of the connection. A peer that does not answer for 30 s ends the copy. */
 const TIMEOUTS = "connect-timeout=30,keepalive,keepidle=10,keepintvl=5,keepcnt=4";
 
 export function createParts(tx: Transaction, route: MoveRoute, init: PartsInit): MoveParts {
@@ -118,7 +118,10 @@ export function createParts(tx: Transaction, route: MoveRoute, init: PartsInit):
   };
 }
 
-/** Its task is rejected if the node cannot get the user's image, or lacks the path of a bind mount. */
+/**
+ * The service that fetches the image on a node. Its task is rejected if the node cannot get the user's image, or lacks the
+ * path of a bind mount.
+ */
 function fetcherOf(
   { spec: { taskTemplate, labels } }: Service,
   place: VolumePlace,
@@ -142,7 +145,7 @@ function fetcherOf(
   return withPin({ ...spec, labels: { [LABELS.hold.name]: "prepared" } }, taskTemplate.pinnedImage);
 }
 
-/** One task that claims no volume, and never starts again. */
+/** The spec of a service with one task on this node. The task claims no volume, and never starts again. */
 function specOn({ nodeID }: VolumePlace, Name: string, template: object): ServiceSpec {
   return decodeValue(serviceSpec, {
     Name,

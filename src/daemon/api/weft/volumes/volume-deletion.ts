@@ -11,10 +11,10 @@ import type { Answer, ApiCall } from "../../request/call.ts";
 import { requireLeader } from "../../request/manager.ts";
 import type { StackVolume } from "../stacks/removal-answers.ts";
 
-/** The answer waits this long for the node's next report, so that the next command does not see the volume. */
+/** The time that the answer waits for the node's next report, so that the next command does not see the volume. */
 const REPORT_MS_MAX = 5_000;
 const POLL_MS = 50;
-/** No volume has this stack in its label. */
+/** A stack's name that no volume has in its label. */
 const NO_STACK = "/";
 
 /** Makes the checks of a deletion, before the command asks its user. */
@@ -57,7 +57,7 @@ function checkedCopy({ context, query }: ApiCall): {
   return { node, volume };
 }
 
-/** A deletion takes no prefix of an ID. A host that has joined again has two nodes of one name. */
+/** Finds the node of a deletion. A deletion takes no prefix of an ID. A host that has joined again has two nodes of one name. */
 function namedNode(snapshot: Snapshot, name: string): Node {
   const named = snapshot
     .list("node")

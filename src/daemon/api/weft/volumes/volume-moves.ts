@@ -115,7 +115,7 @@ export async function postVolumeMovePhase(call: ApiCall): Promise<Answer> {
   });
 }
 
-/** Also answers for a move that has ended, because its command may have missed the result. */
+/** Ends a move. It also answers for a move that has ended, because its command may have missed the result. */
 export async function deleteVolumeMove(call: ApiCall): Promise<Answer> {
   const id = param(call, "id");
   return await requireManager(call.context).store.update((tx) => {

@@ -5,7 +5,7 @@ export interface VolumeCopyAnswer {
   readonly Name: string;
   readonly NodeID: string;
   readonly Hostname: string;
-  /** As in `docker node ls`, or "removed". */
+  /** The node's state as in `docker node ls`, or "removed". */
   readonly NodeState: string;
   /** Tasks that mount the copy, as "db.1". */
   readonly Users: readonly string[];
@@ -13,21 +13,21 @@ export interface VolumeCopyAnswer {
   readonly KeptFor: readonly string[];
   /** Replicas that had to leave the copy, and use another one. */
   readonly LeftBy: readonly string[];
-  /** No task starts on the target of an incomplete move, or on the source of a complete one. */
+  /** Why no task may use the copy. No task starts on the target of an incomplete move, or on the source of a complete one. */
   readonly Unusable?: "partial" | "stale";
   /** A replica has its data in the copy, and the volume is gone or has lost its files. */
   readonly IsMissing?: true;
-  /** Absent if the node cannot look into the copy. */
+  /** Whether the copy has files. Absent if the node cannot look into the copy. */
   readonly HasFiles?: boolean;
   /** The volume binds a directory of a shared file system. */
   readonly IsShared?: true;
-  /** Set if a replica has written several copies. Its present one has no `LastUse`. */
+  /** The time of the copy's first use, if a replica has written several copies. Its present one has no `LastUse`. */
   readonly FirstUse?: string;
   readonly LastUse?: string;
 }
 
 export interface VolumesAnswer {
-  /** By name and node. */
+  /** The copies, sorted by name and node. */
   readonly Volumes: readonly VolumeCopyAnswer[];
   /** Nodes that report no list. Only the volumes of their tasks are known. */
   readonly Unlisted: readonly string[];

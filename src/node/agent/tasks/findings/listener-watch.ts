@@ -27,17 +27,20 @@ import { boundPortsOf, comparePorts } from "./port-comparison.ts";
 
 /** The pause between two checks of a task that listens on all of its target ports. It is also the longest of others. */
 export const STEADY_READ_MS = 30_000;
-/** While a port is unserved, the pause is this share of the time since the last change, and PAUSE_MS_MIN at least. */
+/** The pause while a port is unserved, as a share of the time since the last change. It is PAUSE_MS_MIN at least. */
 const GROWTH = 0.05;
 const PAUSE_MS_MIN = 250;
-/** A port counts as closed if it still is after this. Some programs close their socket for a moment, as in a reload. */
+/** The time that a port has to stay closed before that counts. Some programs close their socket for a moment, as in a reload. */
 export const CONFIRM_MS = 2_000;
-/** A task whose finding has changed this often opens ports on demand. It is checked seldom, since each change is stored. */
+/**
+ * The number of changes after which a task counts as opening ports on demand. It is then checked seldom, since each change
+ * is stored.
+ */
 export const CHANGES_MAX = 20;
 export const RESTLESS_MS = 600_000;
-/** The Engine reports an exit within this time. After it, a task with unreadable sockets counts as running. */
+/** The time within which the Engine reports an exit. After it, a task with unreadable sockets counts as running. */
 export const EXIT_MS_MAX = 15_000;
-/** A port that opens later than this does not count as part of the program's start. */
+/** The time within which an opened port counts as part of the program's start. */
 const START_MS_MAX = 900_000;
 
 export interface ListenerWatchComponents {
@@ -64,14 +67,14 @@ export class ListenerWatch {
   /** The target ports whose packets go to another address of the task, as "tcp/80". */
   readonly #redirected = new Set<string>();
   #listening: Listening | undefined;
-  /** By the monotonic clock. Unknown if an earlier daemon has started the container. */
+  /** The time of the container's start, by the monotonic clock. Unknown if an earlier daemon has started the container. */
   #startedAt: number | undefined;
 
   constructor(components: ListenerWatchComponents) {
     this.#components = components;
   }
 
-  /** For the report that the task runs. */
+  /** The findings for the report that the task runs. */
   get findings(): TaskFindings {
     return defined({ listening: this.#listening });
   }
@@ -99,7 +102,7 @@ export class ListenerWatch {
     return isReady && this.#hasLooked && mayRun;
   }
 
-  /** The service publishes other ports. */
+  /** Begins the checks again, because the service publishes other ports. */
   repeat(): void {
     const { machine, setFindings } = this.#components;
     this.#watching?.abort();
@@ -135,7 +138,10 @@ export class ListenerWatch {
     }
   }
 
-  /** A program that has just crashed has no sockets. It must not count as running, because the old task would then stop. */
+  /**
+   * The first look at the task's sockets. A program that has just crashed has no sockets. It must not count as running,
+   * because the old task would then stop.
+   */
   async #firstLook(pid: number, signal: AbortSignal): Promise<Listening | undefined> {
     const { task, status } = this.#components.machine;
     const found = await this.#look(pid);
@@ -162,7 +168,7 @@ export class ListenerWatch {
     return sameValue(found, await this.#look(pid)) ? found : undefined;
   }
 
-  /** Undefined if the sockets cannot be read. */
+  /** Reads the task's sockets. Undefined if the sockets cannot be read. */
   async #look(pid: number): Promise<Listening | undefined> {
     const { machine, processes, traffic } = this.#components;
     const servers = await processes.servers(pid);
@@ -201,7 +207,7 @@ export class ListenerWatch {
     return delay(this.#components.clock, "listeners", delayMs, signal).catch(() => {});
   }
 
-  /** A program that stops closes its sockets, which is no fault. */
+  /** Whether the watch is over. A program that stops closes its sockets, which is no fault. */
   #mustEndWatch(signal: AbortSignal): boolean {
     const { task, status, assigned } = this.#components.machine;
     const isEnding = mustStop(task.desiredState) || status.unhealthy || status.interrupted;

@@ -13,8 +13,8 @@ import { type FindingsChange, isAboutCheck } from "../task-status.ts";
 import { lastLines, oneLine } from "./program-output.ts";
 
 /**
- * The Engine has no event for a check that fails during the start, so the node looks at this interval. After it has reported
- * a failure, each pause is twice as long, because the output may differ each time.
+ * The first pause between two looks at a starting task's health check, for whose failures the Engine has no event. After
+ * the node has reported a failure, each pause is twice as long, because the output may differ each time.
  */
 export const FIRST_LOOK_MS = 3_000;
 const PAUSE_MS_MAX = 3_600_000;
@@ -23,9 +23,9 @@ const LOG = { stdout: true, stderr: true, follow: false, timestamps: false };
 const TAIL = 20;
 /** The lines that are read of a failed task. A stack trace of Java or Go can put hundreds after the error. */
 const FAILURE_TAIL = 1_000;
-/** The rest of a longer line is ignored. */
+/** The length at which a line is cut. */
 const LINE_BYTES_MAX = 1_024;
-/** A log that takes longer is not reported. */
+/** The time for reading a log. One that takes longer is not reported. */
 const LOG_MS_MAX = 5_000;
 
 export interface OutputWatchComponents {
@@ -70,7 +70,7 @@ export class OutputWatch {
     }
   }
 
-  /** Call it before the task's secrets are removed. */
+  /** Reads the last output of a failed task. Call it before the task's secrets are removed. */
   noteFailure(container: ContainerState | undefined): void {
     if (container === undefined || container.phase === "created") return;
     void this.#reportLog(container.containerID).catch(failHard);
@@ -112,7 +112,7 @@ export class OutputWatch {
     if (logLines.length > 0 && !signal.aborted) setFindings({ logLines });
   }
 
-  /** Empty if the logging driver cannot be read. */
+  /** Reads the log's last lines. Empty if the logging driver cannot be read. */
   async #readLog(containerID: string, sinceMs: number, tail: number): Promise<string> {
     const { machine, engine, clock, log } = this.#components;
     const late = new AbortController();

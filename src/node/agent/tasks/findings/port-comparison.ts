@@ -22,7 +22,7 @@ import { RESOLVER_ADDRESS } from "../../../keeper/dns/redirect.ts";
 import { taskAddress } from "../container-config.ts";
 import type { BoundSocket } from "../task-sockets.ts";
 
-/** Linux gives a client's socket a port from this range, unless `ip_local_port_range` was changed. */
+/** The range from which Linux gives a client's socket its port, unless `ip_local_port_range` was changed. */
 const EPHEMERAL = { first: 32_768, last: 60_999 };
 
 export function comparePorts(task: Task, sockets: readonly BoundSocket[]): Listening {
@@ -69,7 +69,7 @@ export function boundPortsOf(task: Task, sockets: readonly BoundSocket[]): reado
   });
 }
 
-/** One for each TCP port, as other tasks find it. */
+/** One listener for each TCP port, as other tasks find it. */
 export function tcpListenersOf(sockets: readonly BoundSocket[]): readonly Listener[] {
   const own = sockets.filter(
     ({ protocol, address }) => protocol === "tcp" && address !== RESOLVER_ADDRESS,
@@ -93,7 +93,10 @@ function targetsOf(task: Task): readonly Port[] {
   return ports.map(({ protocol, targetPort }) => ({ protocol, port: targetPort }));
 }
 
-/** The mesh forwards IPv4 clients to `meshAddress`. A task in the host's network has none, and gets them directly. */
+/**
+ * Whether clients reach the socket. The mesh forwards IPv4 clients to `meshAddress`. A task in the host's network has
+ * none, and gets them directly.
+ */
 function isReachable({ address, isIPv6Only }: BoundSocket, meshAddress: string | undefined) {
   if (meshAddress === undefined) return address !== "::1" && !address.startsWith("127.");
   return address === "0.0.0.0" || address === meshAddress || (address === "::" && !isIPv6Only);
@@ -120,7 +123,7 @@ function listenersInstead(
   return [...near, ...far].slice(0, FINDING_LIMITS.listeners);
 }
 
-/** An unconnected UDP client differs from a server only in its port. */
+/** Whether the socket is probably a client's. An unconnected UDP client differs from a server only in its port. */
 function isClient({ protocol, port }: Listener): boolean {
   return protocol === "udp" && port >= EPHEMERAL.first && port <= EPHEMERAL.last;
 }

@@ -13,7 +13,10 @@ import { targetOf, writtenMountsOf } from "../../../../shared/cluster/volumes/tw
 import type { ContainerState, Engine } from "../../../engine/engine.ts";
 import type { FindingsChange } from "../task-status.ts";
 
-/** The first looks come early enough for a deploy's verdict. Each pause is half as long again, up to the limit. */
+/**
+ * The pause before the first look, which comes early enough for a deploy's verdict. Each pause is half as long again, up
+ * to the limit.
+ */
 const FIRST_PAUSE_MS = 1_000;
 const PAUSE_MS_MAX = 600_000;
 
@@ -52,7 +55,7 @@ export class StrandedFiles {
     if (suspects.length > 0) void this.#watch(suspects).catch(failHard);
   }
 
-  /** Two looks in a row have to agree, because a program may fill its mount last. */
+  /** Looks at the suspects again and again. Two looks in a row have to agree, because a program may fill its mount last. */
   async #watch(suspects: readonly Suspect[]): Promise<void> {
     const { machine, engine, clock, signal, setFindings } = this.#components;
     let [pauseMs, before] = [FIRST_PAUSE_MS, undefined as string | undefined];
@@ -72,7 +75,10 @@ export class StrandedFiles {
   }
 }
 
-/** A mount deeper below keeps a part of the files by design, as one for the uploads of WordPress does. */
+/**
+ * The `VOLUME`s that may be stranded. A mount deeper below keeps a part of the files by design, as one for the uploads of
+ * WordPress does.
+ */
 export function suspectsOf(
   { spec }: Task,
   { imageVolumes = [], mountSources = {} }: ContainerState,
