@@ -174,8 +174,8 @@ describe("the Docker Engine", { skip }, () => {
     await engine.start(containerID);
     const lines: string[] = [];
     const options = { stdout: true, stderr: true, follow: true, timestamps: true };
-    for await (const { data } of engine.logs(containerID, options, AbortSignal.timeout(20_000))) {
-      lines.push(Buffer.from(data).toString());
+    for await (const frames of engine.logs(containerID, options, AbortSignal.timeout(20_000))) {
+      for (const { data } of frames) lines.push(Buffer.from(data).toString());
     }
     assert.equal(lines.length, 2);
     for (const line of lines) assert.match(line, /^\d{4}-\S+Z (one|two)\r\n$/);

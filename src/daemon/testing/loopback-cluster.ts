@@ -295,8 +295,11 @@ export class LoopbackAgent implements SessionHandler {
     this.mesh = mesh;
     if (this.applies) this.session.reportApplied(mesh.revision);
   }
-  async *onLogs(subscription: LogSubscription, signal: AbortSignal): AsyncIterable<TaskLogMessage> {
-    yield* this.lines.filter((line) => subscription.taskIDs.includes(line.taskID));
+  async *onLogs(
+    subscription: LogSubscription,
+    signal: AbortSignal,
+  ): AsyncIterable<readonly TaskLogMessage[]> {
+    yield this.lines.filter((line) => subscription.taskIDs.includes(line.taskID));
     if (!subscription.follow) return;
     this.followed += 1;
     try {

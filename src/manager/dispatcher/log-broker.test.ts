@@ -224,7 +224,7 @@ test("a line with a false time, or under another task's name, is not taken, and 
     let asked = 0;
     one.onLogs = async function* (_, signal) {
       asked += 1;
-      yield asked > 1 ? line("t1", "the truth") : { ...line("t1", "a lie"), ...lie };
+      yield [asked > 1 ? line("t1", "the truth") : { ...line("t1", "a lie"), ...lie }];
       if (asked === 1) await once(signal, "abort");
     };
     const controller = new AbortController();
@@ -306,7 +306,7 @@ test("a slow reader slows the node down: what waits for it is bounded", async ()
   const big = "x".repeat(100_000);
   let made = 0;
   one.onLogs = async function* () {
-    for (; made < 200; made++) yield line("t1", big);
+    for (; made < 200; made++) yield [line("t1", big)];
   };
   const all = cluster.dispatcher
     .logs(subscription({ taskIDs: ["t1"] }), new AbortController().signal)

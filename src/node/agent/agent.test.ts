@@ -1180,11 +1180,11 @@ describe("logs of tasks", () => {
     const lines: TaskLogMessage[] = [];
     const taskIDs = ["t1", "t2", "unknown"];
     const { signal } = new AbortController();
-    for await (const line of node.agent.onLogs(
+    for await (const batch of node.agent.onLogs(
       { ...subscription, taskIDs, follow: false },
       signal,
     )) {
-      lines.push(line);
+      lines.push(...batch);
     }
     const texts = lines.map(({ taskID, data }) => `${taskID} ${Buffer.from(data).toString()}`);
     assert.deepEqual(texts.sort(), ["t1 I am t1\n", "t2 I am t2\n"]);
@@ -1204,8 +1204,11 @@ describe("logs of tasks", () => {
     const first = lines.next();
     node.agent.onMesh(makeMesh(1));
     await node.settle();
-    const { value } = (await first) as IteratorYieldResult<TaskLogMessage>;
-    assert.equal(Buffer.from(value.data).toString(), "late\n");
+    const { value } = (await first) as IteratorYieldResult<readonly TaskLogMessage[]>;
+    assert.deepEqual(
+      value.map(({ data }) => Buffer.from(data).toString()),
+      ["late\n"],
+    );
     const second = lines.next();
     reading.abort();
     assert.equal((await second).done, true);

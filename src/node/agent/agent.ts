@@ -385,7 +385,10 @@ export class Agent implements Startable, SessionHandler {
     if (isBroken !== this.#facts.now.tunnelBroken) this.#facts.set("tunnelBroken", isBroken);
   }
 
-  onLogs(subscription: LogSubscription, signal: AbortSignal): AsyncIterable<TaskLogMessage> {
+  onLogs(
+    subscription: LogSubscription,
+    signal: AbortSignal,
+  ): AsyncIterable<readonly TaskLogMessage[]> {
     return this.#logs.read(subscription, signal);
   }
 

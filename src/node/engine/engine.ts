@@ -299,5 +299,10 @@ export interface Engine extends VolumeAccess {
   events(signal: AbortSignal): AsyncIterable<EngineEvent>;
   /** Events since the last read one, such as those from before the Engine answered again. */
   missedEvents(): Promise<readonly EngineEvent[]>;
-  logs(containerID: string, options: LogOptions, signal: AbortSignal): AsyncIterable<LogFrame>;
+  /** Batches of frames. None is empty. */
+  logs(
+    containerID: string,
+    options: LogOptions,
+    signal: AbortSignal,
+  ): AsyncIterable<readonly LogFrame[]>;
 }

@@ -220,7 +220,10 @@ export interface SessionHandler {
   /** The volumes and bound paths for which tasks wait, after each change. */
   onAwaitedDirectories?(names: readonly string[]): void;
   /** Log lines for one request. Ends after the last line, or with the signal. */
-  onLogs(subscription: LogSubscription, signal: AbortSignal): AsyncIterable<TaskLogMessage>;
+  onLogs(
+    subscription: LogSubscription,
+    signal: AbortSignal,
+  ): AsyncIterable<readonly TaskLogMessage[]>;
   /** The mesh in this node's kernel, read back. */
   onInspect(question: KernelQuestion): Promise<KernelMesh>;
   /** The path of a packet through this node. */

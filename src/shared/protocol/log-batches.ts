@@ -2,9 +2,12 @@
 import { setTimeout } from "node:timers/promises";
 import { inBatches } from "../../base/in-batches.ts";
 import type { TaskLogMessage } from "./assignment.ts";
+import { chunksOf } from "./chunks.ts";
 
 /** A batch ends at this size, so that a reader's memory and a heartbeat's wait stay small. */
 const BATCH_BYTES_MAX = 65_536;
+/** A merge of many tasks' logs can exceed that size in one step. It is split at this one. */
+const MESSAGE_BYTES_MAX = 2 * BATCH_BYTES_MAX;
 /** A line that closely follows a batch waits this long at most. Otherwise a followed log would send each line alone. */
 const GATHER_MS = 50;
 /** Memory of a line beside its text, since even empty lines need a bound. */
@@ -14,8 +17,13 @@ export function bytesOfLine({ data, details = "" }: TaskLogMessage): number {
   return LINE_BYTES + data.length + details.length;
 }
 
-export function logBatches(
-  lines: AsyncIterable<TaskLogMessage>,
+/** Joins small batches, and splits large ones. */
+export async function* logBatches(
+  source: AsyncIterable<readonly TaskLogMessage[]>,
 ): AsyncIterable<readonly TaskLogMessage[]> {
-  return inBatches(lines, bytesOfLine, BATCH_BYTES_MAX, () => setTimeout(GATHER_MS));
+  const bytesOf = (lines: readonly TaskLogMessage[]) =>
+    lines.reduce((bytes, line) => bytes + bytesOfLine(line), 0);
+  const pause = () => setTimeout(GATHER_MS);
+  for await (const batches of inBatches(source, bytesOf, BATCH_BYTES_MAX, pause))
+    yield* chunksOf(batches.flat(), MESSAGE_BYTES_MAX, bytesOfLine);
 }

@@ -28,6 +28,7 @@ for (const [line, timestamp, data, details] of ROWS) {
 const FOLLOWED = { stdout: true, stderr: true, follow: true };
 const timeOf = (second: number) => new Date(second * 1_000).toISOString().replace("Z", "000000Z");
 const all = <T>(items: AsyncIterable<T>) => Readable.from(items).toArray() as Promise<T[]>;
+const frameOf = (text: string) => ({ stream: "stdout", data: Buffer.from(text) }) as const;
 const upTo = (count: number) => Array.from({ length: count }, (_, second) => second);
 
 /** Reads a log with one line for each of these seconds. `meanwhile` runs after each read. */
@@ -37,10 +38,10 @@ async function behind(log: number[], known: number, meanwhile = () => {}) {
     tails.push(tail);
     const lines = log.slice(-(tail ?? log.length));
     meanwhile();
-    for (const second of lines)
-      yield { stream: "stdout", data: Buffer.from(`${timeOf(second)}  ${second}\n`) };
+    for (let at = 0; at < lines.length; at += 7)
+      yield lines.slice(at, at + 7).map((second) => frameOf(`${timeOf(second)}  ${second}\n`));
   };
-  const lines = await all(linesBehind(read, timeOf(known), FOLLOWED));
+  const lines = (await all(linesBehind(read, timeOf(known), FOLLOWED))).flat();
   return { tails, seconds: lines.map(({ data }) => Number(Buffer.from(data).toString())) };
 }
 
@@ -66,8 +67,10 @@ it("a clock that was set back neither hides a line nor repeats one", async () =>
 
 it("the Engine's error within its answer is no line", async () => {
   const read: ReadLog = async function* () {
-    yield { stream: "stdout", data: Buffer.from(`${TIME}  first\n`) };
-    yield { stream: "stdout", data: Buffer.from("Error grabbing logs: invalid character\n") };
+    yield [`${TIME}  first\n`, "Error grabbing logs: invalid character\n"].map(frameOf);
   };
-  await assert.rejects(all(linesOf(read, FOLLOWED)), { message: "invalid character" });
+  const batches = linesOf(read, FOLLOWED)[Symbol.asyncIterator]();
+  const first = { stream: "stdout", timestamp: TIME, data: Buffer.from("first\n") };
+  assert.deepEqual((await batches.next()).value, [first]);
+  await assert.rejects(batches.next(), { message: "invalid character" });
 });

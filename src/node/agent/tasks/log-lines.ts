@@ -8,7 +8,8 @@ import type { LogFrame, LogOptions } from "../../engine/engine.ts";
 
 export type ContainerLine = Pick<TaskLogMessage, "stream" | "timestamp" | "details" | "data">;
 export type LineOptions = Omit<LogOptions, "timestamps" | "details">;
-export type ReadLog = (options: LogOptions) => AsyncIterable<LogFrame>;
+export type ReadLog = (options: LogOptions) => AsyncIterable<readonly LogFrame[]>;
+type Lines = readonly ContainerLine[];
 
 /** A timestamp ends at the first space, and within this length. */
 const TIMESTAMP_BYTES_MAX = 64;
@@ -16,19 +17,25 @@ const SPACE = 0x20;
 /** A known line is looked for among so many last lines, before the Engine has to read the whole log. */
 const TAILS = [100, 3_000, 100_000];
 
-export async function* linesOf(read: ReadLog, options: LineOptions): AsyncIterable<ContainerLine> {
+export async function* linesOf(read: ReadLog, options: LineOptions): AsyncIterable<Lines> {
   let timestamp: string | undefined;
-  for await (const { stream, data } of read({ ...options, timestamps: true, details: true })) {
-    const line = splitLine(data);
-    if (line.timestamp === undefined) {
-      // The Engine reports a damaged log within its answer.
-      const text = Buffer.from(data).toString();
-      const error = logErrorIn(text);
-      if (error !== undefined || timestamp === undefined)
-        throw new SystemError(error ?? text.trim());
+  for await (const frames of read({ ...options, timestamps: true, details: true })) {
+    const lines: ContainerLine[] = [];
+    for (const { stream, data } of frames) {
+      const line = splitLine(data);
+      if (line.timestamp === undefined) {
+        // The Engine reports a damaged log within its answer.
+        const text = Buffer.from(data).toString();
+        const error = logErrorIn(text);
+        if (error !== undefined || timestamp === undefined) {
+          if (lines.length > 0) yield lines;
+          throw new SystemError(error ?? text.trim());
+        }
+      }
+      timestamp = line.timestamp ?? timestamp ?? "";
+      lines.push({ stream, timestamp, ...line });
     }
-    timestamp = line.timestamp ?? timestamp ?? "";
-    yield { stream, ...line, timestamp };
+    yield lines;
   }
 }
 
@@ -40,7 +47,7 @@ export async function* linesBehind(
   read: ReadLog,
   known: string,
   options: LineOptions,
-): AsyncIterable<ContainerLine> {
+): AsyncIterable<Lines> {
   // The Engine counts the lines of both streams for a tail.
   const both = { stdout: true, stderr: true };
   const wanted = { ...both, follow: options.follow, ...defined({ until: options.until }) };
@@ -50,10 +57,15 @@ export async function* linesBehind(
     // Further lines may have arrived since that look.
     const longer = tail && 2 * tail;
     let [isBehind, skipped] = [false, 0];
-    for await (const line of linesOf(read, { ...wanted, ...defined({ tail: longer }) })) {
-      if (line.timestamp === known) isBehind = true;
-      else if (isBehind && options[line.stream]) yield line;
-      else if (!isBehind && ++skipped === longer) break;
+    for await (const lines of linesOf(read, { ...wanted, ...defined({ tail: longer }) })) {
+      const later: ContainerLine[] = [];
+      for (const line of lines) {
+        if (line.timestamp === known) isBehind = true;
+        else if (!isBehind) skipped += 1;
+        else if (options[line.stream]) later.push(line);
+      }
+      if (later.length > 0) yield later;
+      if (!isBehind && longer !== undefined && skipped >= longer) break;
     }
     if (isBehind) return;
   }
@@ -61,8 +73,9 @@ export async function* linesBehind(
   yield* linesOf(read, { ...wanted, stdout: options.stdout, stderr: options.stderr });
 }
 
-async function has(lines: AsyncIterable<ContainerLine>, time: string): Promise<boolean> {
-  for await (const { timestamp } of lines) if (timestamp === time) return true;
+async function has(batches: AsyncIterable<Lines>, time: string): Promise<boolean> {
+  for await (const lines of batches)
+    if (lines.some(({ timestamp }) => timestamp === time)) return true;
   return false;
 }
 

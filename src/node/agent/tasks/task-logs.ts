@@ -25,13 +25,14 @@ export class TaskLogs {
     this.#components = components;
   }
 
-  async *read(subscription: LogSubscription, signal: AbortSignal): AsyncIterable<TaskLogMessage> {
+  read(
+    subscription: LogSubscription,
+    signal: AbortSignal,
+  ): AsyncIterable<readonly TaskLogMessage[]> {
     const tasks = subscription.taskIDs.map((id) => this.#readTask(id, subscription, signal));
-    const batches = subscription.isOrdered ? inOrderOfTime(tasks) : merge(tasks);
-    for await (const lines of batches) yield* lines;
+    return subscription.isOrdered ? inOrderOfTime(tasks) : merge(tasks);
   }
 
-  /** Each batch has one line. */
   async *#readTask(
     taskID: string,
     { stdout, stderr, follow, tail, since, until, after }: LogSubscription,
@@ -45,9 +46,10 @@ export class TaskLogs {
     const read: ReadLog = (options) => engine.logs(containerID, options, signal);
     const options = { stdout, stderr, follow, ...defined({ tail, since, until }) };
     const known = after?.[taskID];
-    const lines = known === undefined ? linesOf(read, options) : linesBehind(read, known, options);
+    const batches =
+      known === undefined ? linesOf(read, options) : linesBehind(read, known, options);
     try {
-      for await (const line of lines) yield [{ taskID, nodeID, ...line }];
+      for await (const lines of batches) yield lines.map((line) => ({ taskID, nodeID, ...line }));
     } catch (error) {
       // The container is removed or being removed, so its log is complete.
       if (signal.aborted || error instanceof NotFoundError || error instanceof ConflictError)

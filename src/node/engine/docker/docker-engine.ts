@@ -70,7 +70,7 @@ import { hostGatewayOf } from "./host-gateway.ts";
 import { isHostsPath, needsHostGateway, needsHostsFile } from "./hosts-file.ts";
 import { HostsFiles } from "./hosts-files.ts";
 import { ImagePulls } from "./image-pulls.ts";
-import { demultiplex, terminalLines } from "./log-frames.ts";
+import { frameBatches } from "./log-frames.ts";
 import { PlaceholderNetworks } from "./placeholder-networks.ts";
 import { legacyPluginNames, PLUGIN_DIRECTORIES, type PluginDirectories } from "./plugin-address.ts";
 import { readPluginRecords } from "./plugin-records.ts";
@@ -378,13 +378,13 @@ export class DockerEngine implements Engine {
     containerID: string,
     options: LogOptions,
     signal: AbortSignal,
-  ): AsyncIterable<LogFrame> {
+  ): AsyncIterable<readonly LogFrame[]> {
     const { Config } = decodeContainer(await this.#inspect(containerID));
     const chunks = await this.#client.stream("GET", `/containers/${containerID}/logs`, {
       query: { ...options, tail: options.tail ?? "all" },
       signal,
     });
-    yield* Config.Tty ? terminalLines(chunks) : demultiplex(chunks);
+    yield* frameBatches(chunks, Config.Tty === true);
   }
 
   /** Closes the connections to the Engine. */

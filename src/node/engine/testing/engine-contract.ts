@@ -235,12 +235,8 @@ async function logLines(
   options: Parameters<Engine["logs"]>[1],
 ): Promise<string[]> {
   const lines: string[] = [];
-  for await (const { stream, data } of engine.logs(
-    containerID,
-    options,
-    AbortSignal.timeout(DEADLINE_MS),
-  )) {
-    lines.push(`${stream} ${Buffer.from(data).toString()}`);
+  for await (const frames of engine.logs(containerID, options, AbortSignal.timeout(DEADLINE_MS))) {
+    for (const { stream, data } of frames) lines.push(`${stream} ${Buffer.from(data).toString()}`);
   }
   return lines;
 }

@@ -348,7 +348,7 @@ export class FakeEngine implements Engine {
     containerID: string,
     options: LogOptions,
     signal: AbortSignal,
-  ): AsyncIterable<LogFrame> {
+  ): AsyncIterable<readonly LogFrame[]> {
     this.#check();
     const container = this.#get(containerID);
     const isRunning = () => container.state.phase === "running";

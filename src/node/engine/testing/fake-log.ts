@@ -11,7 +11,7 @@ export async function* readFakeLog(
   options: LogOptions,
   isRunning: () => boolean,
   signal: AbortSignal,
-): AsyncIterable<LogFrame> {
+): AsyncIterable<readonly LogFrame[]> {
   const isAsked = ({ stream }: LogFrame) => options[stream];
   const first = log.filter(isAsked).length - (options.tail ?? Number.POSITIVE_INFINITY);
   let position = Math.max(0, first);
@@ -20,7 +20,7 @@ export async function* readFakeLog(
       position += 1;
       const time = options.timestamps ? `${TIMESTAMP} ` : "";
       const text = Buffer.from(options.details === true ? `${time}a=1 ` : time);
-      yield { stream: frame.stream, data: Buffer.concat([text, frame.data]) };
+      yield [{ stream: frame.stream, data: Buffer.concat([text, frame.data]) }];
     }
     if (!options.follow || !isRunning()) return;
     await pause(FOLLOW_POLL_MS);

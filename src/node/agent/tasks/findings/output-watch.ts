@@ -121,10 +121,11 @@ export class OutputWatch {
     const options = { ...LOG, tail, ...(sinceMs > 0 && { since: (sinceMs / 1_000).toFixed(3) }) };
     const lines: string[] = [];
     try {
-      for await (const { data } of engine.logs(containerID, options, signal)) {
-        lines.push(Buffer.from(data.subarray(0, LINE_BYTES_MAX)).toString().trimEnd());
+      for await (const frames of engine.logs(containerID, options, signal)) {
+        for (const { data } of frames)
+          lines.push(Buffer.from(data.subarray(0, LINE_BYTES_MAX)).toString().trimEnd());
         // A logging plugin may ignore `tail`.
-        if (lines.length > tail) lines.shift();
+        lines.splice(0, lines.length - tail);
       }
       return signal.aborted ? "" : lines.join("\n");
     } catch (error) {
