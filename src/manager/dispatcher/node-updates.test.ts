@@ -3,10 +3,16 @@ import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import { silentLogger } from "../../base/logger.ts";
 import { FakeClock } from "../../base/testing/fake-clock.ts";
-import { makeCluster, makeNode, makeService } from "../../shared/cluster/testing/factories.ts";
+import {
+  makeCluster,
+  makeNode,
+  makeService,
+  makeTask,
+} from "../../shared/cluster/testing/factories.ts";
 import { createMemoryStore } from "../store/testing/memory-store.ts";
 import type { NodeSession } from "./node-session.ts";
 import { NodeUpdates, type NodeUpdatesComponents } from "./node-updates.ts";
+import { PAUSE_MS_MAX, QUIET_MS } from "./removal-pause.ts";
 
 test("nodes that join a large cluster one after another reach the others together", async () => {
   const store = createMemoryStore();
@@ -56,6 +62,49 @@ test("a node's confirmation causes no pass over all sessions while no task stops
     await settled();
   }
   assert.equal(passes, 1);
+  await updates.stop();
+});
+
+test("the removals of services share a pass, and a failure does not wait for it", async () => {
+  const store = createMemoryStore();
+  const ids = range(20).map((index) => `s${index}`);
+  await store.update((tx) => {
+    tx.put("cluster", makeCluster());
+    for (const id of [...ids, "other"]) {
+      tx.put("service", makeService({ id }));
+      tx.put("task", makeTask({ id, serviceID: id }));
+    }
+  });
+  let passes = 0;
+  const evidence = () => {
+    passes += 1;
+    return { suspicions: new Map(), lost: new Set<never>(), answering: new Set<never>() };
+  };
+  const clock = new FakeClock();
+  const updates = updatesWith({ store, clock, evidence });
+  store.subscribe(({ changes }) => {
+    for (const change of changes) updates.markChange(change);
+  });
+  const wait = async (ms: number) => {
+    clock.advance(ms);
+    await settled();
+    return passes;
+  };
+  const remove = async (count: number) => {
+    for (const id of ids.splice(0, count)) {
+      await store.update((tx) => tx.delete("service", id));
+      await store.update((tx) => tx.delete("task", id));
+      await wait(QUIET_MS - 1);
+    }
+    return passes;
+  };
+  assert.equal(await remove(3), 0);
+  assert.equal(await wait(1), 1);
+  assert.equal(await remove(PAUSE_MS_MAX / QUIET_MS + 1), 2, "the pause has a limit");
+  await remove(1);
+  const failed = makeTask({ id: "other", serviceID: "other", state: "failed" });
+  await store.update((tx) => tx.put("task", failed));
+  assert.equal(await wait(0), 3);
   await updates.stop();
 });
 

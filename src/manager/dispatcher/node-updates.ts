@@ -32,6 +32,7 @@ import { assignmentsOfNode, payloadsOfNode } from "./node-assignments.ts";
 import { updateCertificates } from "./node-certificates.ts";
 import type { NodeSession } from "./node-session.ts";
 import type { NodeLiveness } from "./nodes/liveness.ts";
+import { RemovalPause } from "./removal-pause.ts";
 import type { DriverSecrets } from "./secrets/driver-secrets.ts";
 import { StopDelays } from "./stop-delays.ts";
 
@@ -59,6 +60,7 @@ export class NodeUpdates {
   readonly #components: NodeUpdatesComponents;
   readonly #loop: Reconciler;
   readonly #delays: StopDelays;
+  readonly #removals: RemovalPause;
   readonly #changes = new DirtySet();
   #mesh = NO_CLUSTER_MESH;
   #tunnelKeys: TunnelKeys | undefined;
@@ -81,6 +83,7 @@ export class NodeUpdates {
     const { store, clock, log } = components;
     this.#components = components;
     this.#delays = new StopDelays({ store, clock, log, onDue: () => this.markDirty() });
+    this.#removals = new RemovalPause({ store, clock, onOver: () => this.markDirty() });
     this.#loop = new Reconciler({
       pass: () => this.#pass(),
       onError: (error) => log.error("sessions are not updated", { error }),
@@ -89,6 +92,7 @@ export class NodeUpdates {
 
   async stop(): Promise<void> {
     this.#nodesTimer?.cancel();
+    this.#removals.stop();
     await Promise.all([this.#delays.stop(), this.#loop.stop()]);
   }
 
@@ -122,7 +126,7 @@ export class NodeUpdates {
     if (concernsCertificates(change)) this.#areCertificatesDirty = true;
     if (concernsDevices(change)) this.#devices = undefined;
     if (concernsDirectories(change) || changesRestores(change)) this.#directories = undefined;
-    this.markDirty();
+    if (!this.#removals.delays(change)) this.markDirty();
   }
 
   /** The node's own entry in the mesh, and its endpoints. */
