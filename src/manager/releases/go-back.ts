@@ -15,7 +15,7 @@ import {
 import { isOfLatestSpec } from "../orchestrator/start-order/dependencies.ts";
 import { findService } from "../store/queries/finders.ts";
 import { makeCurrent, PAYLOAD_KINDS, referencedIDs } from "../store/queries/payload-versions.ts";
-import { isProjectPart, type Stay } from "../store/records/releases.ts";
+import { isProjectPart, type Stay, withoutPacks } from "../store/records/releases.ts";
 import type { Snapshot, Transaction } from "../store/store.ts";
 import { changedSettings } from "./changed-settings.ts";
 import { loginFor } from "./logins.ts";
@@ -158,7 +158,7 @@ function skipRun(tx: Transaction, id: string, isUsedAsJob: boolean): void {
 /** Gives the stack's own configs their earlier content back. Other stacks may use an external one. */
 function restoreFiles(tx: Transaction, spec: ServiceSpec): void {
   for (const kind of PAYLOAD_KINDS) {
-    for (const id of referencedIDs(spec.taskTemplate.containerSpec, kind)) {
+    for (const id of referencedIDs(withoutPacks(spec.taskTemplate.containerSpec), kind)) {
       const payload = tx.get(kind, id);
       if (payload && stackOf(payload.spec) === stackOf(spec)) makeCurrent(tx, kind, id);
     }

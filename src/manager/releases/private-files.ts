@@ -9,9 +9,8 @@ import {
   packSource,
   privateEntriesOf,
 } from "../../shared/cluster/tasks/packs.ts";
-import { isCurrent, versionsOf } from "../store/queries/payload-versions.ts";
 import type { Transaction } from "../store/store.ts";
-import { writePayload } from "./stack-writes.ts";
+import { writePart } from "./pack-parts.ts";
 
 type Reference = NonNullable<ContainerSpec["secrets"]>[number];
 
@@ -62,9 +61,8 @@ function mergedPack(
   return Array.from({ length: Math.ceil(pack.length / size) }, (_, number) => {
     const name = `${first.secretName.slice(0, first.secretName.lastIndexOf("."))}.${number}`;
     const data = pack.subarray(number * size, (number + 1) * size).toString("base64");
-    writePayload(tx, "secret", { name, labels, data });
     return {
-      secretID: versionsOf(tx, "secret", name).find(isCurrent)?.id as SecretID,
+      secretID: writePart(tx, "secret", { name, labels, data }) as SecretID,
       secretName: name,
       file: { ...file, name: `${packSource(key)}/${number}` },
     };

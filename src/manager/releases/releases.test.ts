@@ -8,10 +8,11 @@ import { isStopFirst } from "../../shared/cluster/services/update-config.ts";
 import { encodePack, packSource } from "../../shared/cluster/tasks/packs.ts";
 import { makePort } from "../../shared/cluster/testing/factories.ts";
 import { UNNAMED_LABEL } from "../../shared/cluster/volumes/project-mounts.ts";
+import { diagnoser } from "../causes/diagnosis.ts";
 import { setPayload } from "../control/payloads/payload-writes.ts";
 import { promoteCanary } from "../control/services/canary-writes.ts";
 import { isCurrent, versionsOf } from "../store/queries/payload-versions.ts";
-import { deleteRelease, releasesOf } from "../store/records/releases.ts";
+import { deleteRelease, RELEASES_KEPT, releasesOf } from "../store/records/releases.ts";
 import { putRestores, type Restore } from "../store/records/snapshot-records.ts";
 import { withCurrentPayloads } from "./stack-writes.ts";
 import { body, ReleasedStack, STACK_LABELS } from "./testing/released-stack.ts";
@@ -562,6 +563,38 @@ describe("a rollback", () => {
     const [part] = stack.service("web").spec.taskTemplate.containerSpec.secrets ?? [];
     const { data } = stack.cluster.store.view().get("secret", part?.secretID ?? "")?.spec ?? {};
     assert.deepEqual([stack.results, data], ["3 good *, 2 good, 1 good", packOf("one", "two")]);
+  });
+
+  it("writes the content of a project's directory once, and removes it with its last release", async () => {
+    await using stack = await ReleasedStack.start();
+    const { store } = stack.cluster;
+    const written: string[] = [];
+    store.subscribe(({ changes }) => {
+      for (const change of changes)
+        if (change.kind === "config" && change.action !== "remove")
+          written.push(atob(change.object.spec.data));
+    });
+    const File = { Name: `${packSource("html")}/0` };
+    const container = { Configs: [{ ConfigID: "x", ConfigName: "html.0", File }] };
+    const deploy = (text: string) =>
+      stack.deploy([web("v1", { container })], {
+        Configs: [{ Name: "html.0", Labels: STACK_LABELS, Data: btoa(text) }],
+      });
+    for (const text of ["one", "two", "two", "one", "three"]) await deploy(text);
+    await stack.rollBack();
+    assert.deepEqual(written, ["one", "two", "three"]);
+    assert.equal(stack.results, "5 good *, 4 good, 3 good, 2 good, 1 good");
+    assert.equal(contentOf(stack, "config")[0], "one");
+    const { causes, remarks } = diagnoser(
+      store.view(),
+      stack.cluster.clock.now(),
+    )(stack.service("web"));
+    assert.deepEqual([causes, remarks], [[], []]);
+    for (let count = 0; count < 12; count++) await deploy(`version ${count}`);
+    assert.equal(store.view().list("config").length, RELEASES_KEPT);
+    await store.update((tx) => tx.delete("service", stack.service("web").id));
+    await stack.wait(60);
+    assert.deepEqual(store.view().list("config"), []);
   });
 
   it("goes back from the release that runs, also after 'weft secret set'", async () => {

@@ -15,6 +15,7 @@ import { findService } from "../store/queries/finders.ts";
 import { isCurrent, PAYLOAD_KINDS, usersOf } from "../store/queries/payload-versions.ts";
 import type { Snapshot, Transaction } from "../store/store.ts";
 import { changedSettings } from "./changed-settings.ts";
+import { partNamesIn, writePart } from "./pack-parts.ts";
 import type { PlannedService } from "./plan-answer.ts";
 import { servicesOfStack } from "./running-release.ts";
 import { runsAtWrite } from "./single-runs.ts";
@@ -29,6 +30,7 @@ import {
   refusalsOf,
   refusalText,
   withCurrentPayloads,
+  withPayloadIDs,
   writeEach,
   writePayload,
 } from "./stack-writes.ts";
@@ -57,17 +59,24 @@ export function planDeploy(tx: Transaction, deploy: Deploy): Plan {
     .map((service) => ({ service, Name: service.spec.name, Action: fateOf(deploy, service) }));
   for (const { service, Action } of others)
     if (Action === "remove") tx.delete("service", service.id);
+  const partIDs = new Map<string, string>();
   const ofObjects = [
     ...otherFilesRefusals(earlier, deploy),
     ...deploy.networks.flatMap((network) =>
       refusalsOf(`network ${network.name}`, () => writeNetwork(tx, deploy, network)),
     ),
-    ...PAYLOAD_KINDS.flatMap((kind) =>
-      deploy.payloads[kind].flatMap((spec) =>
-        refusalsOf(`${kind} ${spec.name}`, () => writePayload(tx, kind, spec)),
-      ),
-    ),
+    ...PAYLOAD_KINDS.flatMap((kind) => {
+      const parts = partNamesIn(specs, kind);
+      return deploy.payloads[kind].flatMap((spec) =>
+        refusalsOf(`${kind} ${spec.name}`, () => {
+          if (parts.has(spec.name)) partIDs.set(`${kind} ${spec.name}`, writePart(tx, kind, spec));
+          else writePayload(tx, kind, spec);
+        }),
+      );
+    }),
   ];
+  const withPayloads = (spec: ServiceSpec) =>
+    withPayloadIDs(withCurrentPayloads(tx, spec), (kind, name) => partIDs.get(`${kind} ${name}`));
   const services: WrittenService[] = [];
   const left = others.filter(({ Action }) => Action === "left").map(({ service }) => service);
   // The services would only repeat that a refused object is missing.
@@ -76,7 +85,7 @@ export function planDeploy(tx: Transaction, deploy: Deploy): Plan {
       ? ofObjects
       : [
           ...writeEach(tx, stored, specs, (spec, service) => {
-            services.push(writeService(tx, deploy, spec, service));
+            services.push(writeService(tx, deploy, withPayloads(spec), service));
             if (service && deploy.logins[spec.name] === "") removeLogin(tx, service.id);
           }).map(refusalText),
           ...sharedMountRefusals(specs, left),
@@ -121,10 +130,9 @@ function otherChanges(earlier: Snapshot, tx: Transaction): readonly string[] {
 function writeService(
   tx: Transaction,
   { stack, images, logins, now }: Deploy,
-  given: ServiceSpec,
+  spec: ServiceSpec,
   stored: Service | undefined,
 ): WrittenService {
-  const spec = withCurrentPayloads(tx, given);
   const { name: Name } = spec;
   if (stackOf(spec) !== stack) throw new InvalidParameterError(`it lacks the label of ${stack}`);
   const image = images.get(Name);

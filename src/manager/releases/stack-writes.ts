@@ -164,8 +164,16 @@ export function withCurrentPayloads(
   spec: ServiceSpec,
   isKept: (kind: PayloadKind, reference: Reference) => boolean = () => false,
 ): ServiceSpec {
-  const idOf = (kind: PayloadKind, name: string, reference: Reference) =>
-    isKept(kind, reference) ? undefined : versionsOf(snapshot, kind, name).find(isCurrent)?.id;
+  return withPayloadIDs(spec, (kind, name, reference) =>
+    isKept(kind, reference) ? undefined : versionsOf(snapshot, kind, name).find(isCurrent)?.id,
+  );
+}
+
+/** A reference keeps its ID if `idOf` returns none. */
+export function withPayloadIDs(
+  spec: ServiceSpec,
+  idOf: (kind: PayloadKind, name: string, reference: Reference) => string | undefined,
+): ServiceSpec {
   const container = spec.taskTemplate.containerSpec;
   const secrets = container.secrets?.map((each) => ({
     ...each,

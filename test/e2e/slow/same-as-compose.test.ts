@@ -191,7 +191,9 @@ describe("a project under Compose and under Weft", {
       await inside(WEFT, "app", files),
       "css\nindex.html\nlink\nshape\nstate.conf\nuploads\none\nmine\nrows\none\nmine\n",
     );
-    const configs = "docker config inspect --pretty $(docker config ls -q)";
+    // The list of configs omits the parts of directories.
+    const format = "{{range .Spec.TaskTemplate.ContainerSpec.Configs}}{{.ConfigID}} {{end}}";
+    const configs = `docker config inspect --pretty $(docker service inspect -f '${format}' $(docker service ls -q))`;
     assert.doesNotMatch(await ends(0, "Weft", configs), /TOKEN=secret|"config"/);
   });
 

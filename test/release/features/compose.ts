@@ -46,7 +46,7 @@ export const COMPOSE_FILES: Features = {
     const printed = await n1.sh("cd /tmp/notes; DOCKER_BUILDKIT=0 weft deploy");
     assert.match(printed, /notes_web is healthy[^]*:8080\/tcp \(every node\)/);
     await cluster.answering(8080);
-    assert.match(await n1.sh("docker secret ls"), /notes_note-/);
+    assert.match(await n1.sh("docker service inspect notes_web"), /"SecretName": "notes_note-/);
     assert.match(await n1.sh("weft logs notes"), /notes_web@n1 \| /);
     assert.match(await n1.sh("weft releases notes"), /\n1 \* .* good/);
     await n1.sh(`docker stack rm notes; rm ${PLUGINS}/docker-compose ${CLI}`);

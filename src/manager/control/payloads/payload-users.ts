@@ -7,7 +7,6 @@ import { command } from "../../../base/text/shell-command.ts";
 import { shortList } from "../../../base/text/short-list.ts";
 import {
   type ContainerSpec,
-  type FileTarget,
   type Payload,
   type PayloadKind,
   type Service,
@@ -27,7 +26,7 @@ import {
 } from "../../store/queries/payload-versions.ts";
 import { tlsUsersOf } from "../../store/queries/route-certificates.ts";
 import { servicesProtectedBy } from "../../store/queries/route-users.ts";
-import { isProjectPart } from "../../store/records/releases.ts";
+import { withoutPacks } from "../../store/records/releases.ts";
 import type { Snapshot, Store, Transaction } from "../../store/store.ts";
 import { updateService } from "../services/service-writes.ts";
 
@@ -118,12 +117,6 @@ export function replacementWarnings(
       ...leftBehindWarnings(snapshot, spec, kind, name),
     ]);
   });
-}
-
-/** The container's spec without the parts of packs. A user knows a project's directory, but not those parts. */
-function withoutPacks({ secrets = [], configs = [], ...container }: ContainerSpec): ContainerSpec {
-  const isOwn = (reference: { readonly file?: FileTarget }) => !isProjectPart(reference);
-  return { ...container, secrets: secrets.filter(isOwn), configs: configs.filter(isOwn) };
 }
 
 /**

@@ -3,6 +3,7 @@
 import { defined } from "../../../base/data/defined.ts";
 import { onceForEach } from "../../../base/data/memo.ts";
 import {
+  type ContainerSpec,
   type FileTarget,
   type PayloadKind,
   type Secret,
@@ -179,6 +180,16 @@ export function keptPayloadsIn(snapshot: Snapshot, kind: PayloadKind): readonly 
 /** Whether the secret is a part of a project's directory. The parts fit only together, so a rollback restores them all. */
 export function isProjectPart({ file }: { readonly file?: FileTarget }): boolean {
   return packPartOf(file?.name ?? "") !== undefined;
+}
+
+/** The container's spec without the parts of packs. A user knows a project's directory, but not those parts. */
+export function withoutPacks({
+  secrets = [],
+  configs = [],
+  ...container
+}: ContainerSpec): ContainerSpec {
+  const isOwn = (reference: { readonly file?: FileTarget }) => !isProjectPart(reference);
+  return { ...container, secrets: secrets.filter(isOwn), configs: configs.filter(isOwn) };
 }
 
 export function isReleaseRecord({ spec }: Pick<Secret, "spec">): boolean {
