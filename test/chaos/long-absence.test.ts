@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { until } from "../../src/lab/until.ts";
+import { CATCH_UP_ENTRIES, SNAPSHOT_ENTRIES } from "../../src/manager/etcd/etcd-member.ts";
 import { growCluster, type TestManager } from "../../src/manager/etcd/testing/test-manager.ts";
 import { missingEtcd, withDirectory } from "../../src/manager/etcd/testing/with-etcd.ts";
 import type { Store } from "../../src/manager/store/store.ts";
@@ -25,7 +26,7 @@ test(
         }
         await away.relay.stop();
         await put(managers, "before");
-        // Etcd keeps 5,000 entries for members that are behind its last snapshot, which it takes each 10,000 entries.
+        // At each snapshot, etcd keeps only its last entries for members that are behind.
         const { client } = leader.member;
         const value = new Uint8Array(1);
         const write = async (from: number) => {
@@ -56,7 +57,7 @@ test(
 );
 
 /** More than two of etcd's snapshots. */
-const MISSED = 21_000;
+const MISSED = 3 * SNAPSHOT_ENTRIES + CATCH_UP_ENTRIES;
 const WRITERS = 200;
 /** They all write at once, on a busy machine. */
 const WRITE_MS_MAX = 60_000;

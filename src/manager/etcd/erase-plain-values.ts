@@ -10,16 +10,15 @@ import { join } from "node:path";
 import { type Clock, delay } from "../../base/clock.ts";
 import { SystemError } from "../../base/errors.ts";
 import { hasPlainValues } from "../store/plain-values.ts";
+import { writeEmptyEntries, writeEmptyEntry } from "./empty-entries.ts";
 import type { EtcdClient } from "./etcd-client.ts";
 import { SNAPSHOT_ENTRIES } from "./etcd-member.ts";
-import { bytesOf, HEAD_KEY } from "./keys.ts";
+import { HEAD_KEY } from "./keys.ts";
 
 /** The size at which etcd begins a new segment. */
 const SEGMENT_BYTES = 64_000_000;
 /** The size of one write that fills a segment. Users' writes wait for one of them at most. */
 const FILLER_BYTES = 256 * 1024;
-/** The number of small writes that are sent together. */
-const ENTRIES_AT_ONCE = 50;
 /** etcd looks for segments to remove every 30 s. After this time the attempt fails. */
 const REMOVAL_MS_MAX = 90_000;
 const REMOVAL_POLL_MS = 250;
@@ -62,21 +61,12 @@ async function eraseInLog(init: EraseInit): Promise<void> {
   const isThere = () => files(".wal").includes(last);
   for (let bytes = 0; bytes < 2 * SEGMENT_BYTES && isOpen(); bytes += FILLER_BYTES) {
     signal.throwIfAborted();
-    await writeNothing(client, FILLER_BYTES);
+    await writeEmptyEntry(client, FILLER_BYTES);
   }
-  for (let count = 0; count <= SNAPSHOT_ENTRIES && isThere(); count += ENTRIES_AT_ONCE) {
-    signal.throwIfAborted();
-    await Promise.all(Array.from({ length: ENTRIES_AT_ONCE }, () => writeNothing(client, 1)));
-  }
+  if (isThere()) await writeEmptyEntries(client, SNAPSHOT_ENTRIES, signal);
   const until = clock.monotonic() + REMOVAL_MS_MAX;
   while (isThere()) {
     if (clock.monotonic() > until) throw new SystemError(`etcd keeps ${join(directory, last)}`);
     await delay(clock, "etcd's log", REMOVAL_POLL_MS, signal);
   }
-}
-
-/** Deletes a key of this length that does not exist. That adds an entry to the log, and no revision. */
-async function writeNothing(client: EtcdClient, bytes: number): Promise<void> {
-  const key = bytesOf("x".repeat(bytes));
-  await client.txn({ success: [{ request: { case: "requestDeleteRange", value: { key } } }] });
 }

@@ -67,6 +67,8 @@ export interface EtcdDriverInit {
   /** Encrypts the values. Without it they are stored in plain text. */
   readonly codec?: ValueCodec;
   readonly quota?: Quota;
+  /** Called with the transactions that this manager has written. */
+  readonly onCommit?: (transactions: readonly StoreEvent[]) => void;
 }
 
 export class EtcdDriver implements StoreSuccessor {
@@ -185,6 +187,7 @@ export class EtcdDriver implements StoreSuccessor {
     }
     this.#feed.noteHead(head, modRevision);
     this.#feed.consume(last.revision);
+    this.#init.onCommit?.(transactions);
   }
 
   #send(sending: Pick<Sending, "request" | "isDecided">): Promise<bigint | undefined> {

@@ -34,7 +34,9 @@ const REQUEST_BYTES_MAX = 64 * 1024 * 1024;
  */
 const HISTORY = "5m";
 /** etcd takes a snapshot after this many entries in its log. It then removes the log's earlier segments. */
-export const SNAPSHOT_ENTRIES = 10_000;
+export const SNAPSHOT_ENTRIES = 1_000;
+/** At a snapshot, etcd keeps this many entries in memory. A member that has missed more gets the whole database. */
+export const CATCH_UP_ENTRIES = 1_000;
 /** A new member that has not found the others after this time is not one of their members any more. */
 const JOIN_MS_MAX = 20_000;
 /** The error of a new member whose list of members is outdated. */
@@ -51,6 +53,10 @@ const ENVIRONMENT = {
   // Writes wait while a compaction reads one batch of values, and the default of 1,000 configs has 2 GB. It is a
   // variable, because versions without this option ignore it then.
   ETCD_EXPERIMENTAL_COMPACTION_BATCH_LIMIT: "100",
+  // etcd makes several copies of each write. With Go's default of 100, they took over 200 MB after a deploy of 10 MB.
+  GOGC: "25",
+  // etcd has this option from 3.5.14 on, although its help omits it.
+  ETCD_EXPERIMENTAL_SNAPSHOT_CATCHUP_ENTRIES: String(CATCH_UP_ENTRIES),
 };
 
 /** How a member starts. */

@@ -26,6 +26,7 @@ import { erasePlainValues } from "./erase-plain-values.ts";
 import { EtcdDriver } from "./etcd-driver.ts";
 import { type EtcdBeginning, EtcdMember } from "./etcd-member.ts";
 import { findEtcd } from "./etcd-program.ts";
+import { HistoryTrimmer } from "./history-trimmer.ts";
 import { Leadership } from "./leadership.ts";
 import { MajorityWait } from "./majority-wait.ts";
 import { connectToManager, STORE_PROTOCOL } from "./manager-link.ts";
@@ -160,6 +161,8 @@ export class ReplicatedStore implements Startable {
     this.#stopped.signal.addEventListener("abort", () => this.moved.stop());
     this.quota = new Quota({ client, clock, log, freeBytes: () => this.#disk.freeBytes });
     this.#stopped.signal.addEventListener("abort", () => void this.quota.stop());
+    const trimmer = new HistoryTrimmer({ client, clock, log });
+    this.#stopped.signal.addEventListener("abort", () => void trimmer.stop());
     this.#driver = new EtcdDriver({
       client,
       nodeID,
@@ -167,6 +170,7 @@ export class ReplicatedStore implements Startable {
       isFenced: true,
       codec: init.keys,
       quota: this.quota,
+      onCommit: (transactions) => trimmer.noteCommit(transactions),
       hasMajority: () => !this.#isStopping && this.hasMajority,
       onStale: (reason) => this.#reload(reason),
     });
