@@ -9,6 +9,7 @@ export const PARTS = [
   "commands",
   "starts",
   "images",
+  "deploys",
   "snapshots",
   "drains",
   "https",
@@ -27,7 +28,7 @@ export type Part = (typeof PARTS)[number];
 export interface Options {
   readonly parts: readonly Part[];
   readonly isQuick: boolean;
-  /** Parts of the titles of the rows that "commands" and "overload" measure. Empty for all. */
+  /** Parts of the titles of the rows that "commands", "deploys" and "overload" measure. Empty for all. */
   readonly rows: readonly string[];
   readonly format: "table" | "json";
   /** The file for the chart of the paths. */
@@ -46,6 +47,7 @@ Measures Weft on hosts of the lab. Needs root. Parts:
   commands    deploy, logs, why and the other commands of daily work at two sizes, compared with Docker Swarm
   starts      CPU time for a task's start on two Docker Engines, compared with Docker Swarm
   images      a deploy of one changed file in an image of 300 MB, compared with Docker Swarm and a registry
+  deploys     the wait for a health check, compared with Docker Swarm, and etcd after 40 deploys of 10 MB
   snapshots   a volume of 500 MB and one of 5 GB, compared with tar into restic on one host
   drains      requests that an update loses, by protocol and server, compared with a stop signal at once
   https       host names: requests for each core, lost requests and changed routes, compared with Traefik and Caddy
@@ -62,7 +64,7 @@ Measures Weft on hosts of the lab. Needs root. Parts:
 Options:
       --only PART      Measure this part; may be given more than once (default all)
       --quick          Fewer rounds and sizes: some minutes
-      --row TEXT       In commands and overload, measure the rows with this text; may be given more than once
+      --row TEXT       In commands, deploys and overload, measure the rows with this text; may be repeated
       --format FORMAT  table or json, on standard output (default table)
       --chart FILE     Draw the paths as SVG. Needs an idle machine
       --page FILE      Replace the users' tables in this Markdown page. Needs an idle machine

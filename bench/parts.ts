@@ -2,6 +2,7 @@
 
 import { benchCommands } from "./commands/commands.ts";
 import { benchControl } from "./control/control.ts";
+import { benchDeploys } from "./deploys/deploys.ts";
 import { benchDrains } from "./drains/drains.ts";
 import { benchEncryption } from "./encryption/encryption.ts";
 import { benchFailures } from "./failures/failures.ts";
@@ -27,6 +28,7 @@ export const ALL_PARTS: Parts = {
   commands: benchCommands,
   starts: benchStarts,
   images: benchImages,
+  deploys: benchDeploys,
   snapshots: benchSnapshots,
   drains: benchDrains,
   https: benchHttps,

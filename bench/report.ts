@@ -4,6 +4,8 @@ import type { CommandsReport } from "./commands/commands.ts";
 import { renderCommands } from "./commands/table.ts";
 import type { ControlReport } from "./control/control.ts";
 import { renderControl } from "./control/table.ts";
+import type { DeploysReport } from "./deploys/deploys.ts";
+import { renderDeploys } from "./deploys/table.ts";
 import type { DrainsReport } from "./drains/drains.ts";
 import { renderDrains } from "./drains/table.ts";
 import type { EncryptionReport } from "./encryption/encryption.ts";
@@ -50,6 +52,7 @@ export interface Report {
   readonly commands?: CommandsReport;
   readonly starts?: StartsReport;
   readonly images?: ImagesReport;
+  readonly deploys?: DeploysReport;
   readonly snapshots?: readonly SnapshotResult[];
   readonly drains?: DrainsReport;
   readonly https?: HttpsReport;
@@ -73,6 +76,7 @@ function renderParts(report: Report): readonly string[] {
     commands: report.commands && renderCommands(report.commands),
     starts: report.starts && renderStarts(report.starts),
     images: report.images && renderImages(report.images),
+    deploys: report.deploys && renderDeploys(report.deploys),
     snapshots: report.snapshots && renderSnapshots(report.snapshots),
     drains: report.drains && renderDrains(report.drains),
     https: report.https && renderHttps(report.https),
