@@ -9,6 +9,7 @@
 import { Socket } from "node:net";
 import { Duplex } from "node:stream";
 import { errorOfCode, messageOf, WeftError } from "../../base/errors.ts";
+import { countSpentBytes } from "../../base/process/spent-buffers.ts";
 import { plainLine } from "../../base/text/plain-text.ts";
 import { type Frame, FrameReader, PAYLOAD_BYTES_MAX, writeFrame } from "./relay-frames.ts";
 
@@ -81,6 +82,7 @@ export class RelayStream extends Duplex {
 
   #onFrame({ kind, payload }: Frame): void {
     if (kind === "data") {
+      countSpentBytes(payload.length);
       this.#isFull = !this.push(payload);
     } else if (kind === "end") {
       this.#hasReceivedEnd = true;
@@ -104,6 +106,7 @@ export class RelayStream extends Duplex {
     }
     connection.cork();
     for (const { chunk } of chunks) {
+      countSpentBytes(chunk.length);
       for (let at = 0; at < chunk.length; at += PAYLOAD_BYTES_MAX) {
         writeFrame(connection, "data", chunk.subarray(at, at + PAYLOAD_BYTES_MAX));
       }
