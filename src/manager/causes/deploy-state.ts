@@ -39,6 +39,11 @@ export function deployStateOf(
 ): DeployState {
   const { updateStatus, jobStatus } = service;
   if (causes.some(({ kind }) => kind === "unplannable")) return "pending";
+  // A restore keeps the service without tasks, which shows nothing about its version.
+  if (restoreHolding(snapshot, service) !== undefined)
+    return causes.some(({ kind, isLasting }) => kind === "snapshot" && isLasting)
+      ? "failed"
+      : "pending";
   // A deploy starts no run of a scheduled job, so a failed run must not fail the deploy that repairs it.
   if (jobStatus?.schedule !== undefined && !jobStatus.schedule.isForced) return "done";
   if (jobStatus?.isSkipped) return "done";
@@ -55,8 +60,6 @@ function stateOfTasks(subject: Subject): DeployState {
   const { service, slots, running } = subject;
   const { condition, job } = progressOf(subject);
   const doneIf = (isDone: boolean) => (isDone && !hasSurplus(subject) ? "done" : "pending");
-  // A version that has not run must not count as good.
-  if (restoreHolding(subject.snapshot, service)?.state.kind === "running") return "pending";
   if (condition === "held" || condition === "stopped")
     return doneIf(running.length === 0 || isHeldPrepared(service));
   if (job !== undefined) {

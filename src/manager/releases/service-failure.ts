@@ -17,7 +17,6 @@ import { hasFailed } from "../orchestrator/slots/task-end.ts";
 import { isOfLatestSpec } from "../orchestrator/start-order/dependencies.ts";
 import { isSteady } from "../orchestrator/updates/proof.ts";
 import type { Failure, KeptCause } from "../store/records/releases.ts";
-import { restoreHolding } from "../store/records/snapshot-records.ts";
 import type { Snapshot } from "../store/store.ts";
 
 /** The number of a replica's failures in a row that fail its release. */
@@ -30,8 +29,6 @@ const OUTPUT_MS_MAX = 6_000;
 
 /** Whether the tasks run the service's spec, or have completed it. Problems of its routes and nodes do not count. */
 export function works(snapshot: Snapshot, service: Service, nowMs: number): boolean {
-  // A restore keeps the service without tasks, which shows nothing about its version.
-  if (restoreHolding(snapshot, service) !== undefined) return false;
   if (deployStateOf(snapshot, service, { causes: [] }, nowMs) !== "done") return false;
   const { running } = subjectOf(snapshot, service, nowMs);
   // With the failure action `continue`, an update ends while an old task serves in place of a failing one.
