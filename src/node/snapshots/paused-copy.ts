@@ -64,6 +64,7 @@ export async function pausedCopy(
         else {
           const file = owner.use(await namelessFile(dataDir));
           const size = await archiveToFile(path, { fd: file.fd, bytesMax: room }, copying);
+          if (size === undefined) return { answer: { tooLarge: "for the disk" }, archives: [] };
           room -= size;
           sizes.push(size);
           archives.push(file);

@@ -32,14 +32,16 @@ export async function archiveSize(directory: string, signal: AbortSignal): Promi
   return await sizeAtEnd(tar, signal, { mayChange: true });
 }
 
-/** Resolves with the archive's size. tar fails before that exceeds `bytesMax`. */
+/** Resolves with the archive's size, or with undefined if tar was stopped at `bytesMax`. */
 export async function archiveToFile(
   directory: string,
   { fd, bytesMax }: { readonly fd: number; readonly bytesMax: number },
   signal: AbortSignal,
-): Promise<number> {
+): Promise<number | undefined> {
   const words = ["prlimit", "--core=0", `--fsize=${bytesMax}`, ...tarWords(directory, "-")];
   const tar = startProgram(words, { environment, outputFD: fd, signal });
+  await tar.ended;
+  if (tar.child.signalCode === "SIGXFSZ") return undefined;
   return await sizeAtEnd(tar, signal, { mayChange: false });
 }
 
