@@ -2,7 +2,14 @@
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { createReadStream, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import {
+  createReadStream,
+  mkdtempDisposableSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
@@ -22,6 +29,21 @@ test("no text has the password of a URL, or a variable's value", () => {
     access,
   );
   assert.equal(message, "restic: rest:https://me:***@example.com/a refuses ***");
+});
+
+test("a restic that retries its opening is ended, and its reason is shown", async () => {
+  using directory = mkdtempDisposableSync(join(tmpdir(), "weft-restic-"));
+  // The output of restic 0.18.1.
+  const fake = `#!/bin/sh
+trap 'echo "Fatal: unable to open config file: context canceled" >&2; exit 1' INT
+for _ in $(seq 300); do
+  echo 'Stat(<config/>) returned error, retrying after 1.3s: Stat: Access Denied.' >&2; sleep 0.1
+done`;
+  writeFileSync(join(directory.path, "restic"), fake, { mode: 0o755 });
+  const variables = { PATH: `${directory.path}:${process.env["PATH"]}` };
+  const access = { repository: "s3:example.com/backups", password: "Kx3-Zq8-Jy7", variables };
+  const repository = new ResticRepository(access, "", new AbortController().signal);
+  await assert.rejects(repository.list(), { message: "restic: Stat: Access Denied." });
 });
 
 describe("a repository", { skip }, () => {
@@ -46,7 +68,12 @@ describe("a repository", { skip }, () => {
       yield Buffer.alloc(1_000_000);
       throw new Error("cut");
     }
-    await assert.rejects(repository.save(head("a", 0), archive, cut()), /^Error: cut$/);
+    await assert.rejects(repository.upload(head("a", 0), archive).save(cut()), /^Error: cut$/);
+    assert.deepEqual(stored(), []);
+  });
+
+  it("stores nothing of an upload without content", async () => {
+    await repository.upload(head("a", 0), archive)[Symbol.asyncDispose]();
     assert.deepEqual(stored(), []);
   });
 
@@ -54,7 +81,7 @@ describe("a repository", { skip }, () => {
     const script = `import { ResticRepository } from ${JSON.stringify(import.meta.resolve("./repository.ts"))};
       const [access, head, archive] = JSON.parse(process.argv[1]);
       async function* endless() { yield Buffer.alloc(1000); process.kill(process.pid, "SIGKILL"); }
-      await new ResticRepository(access, "", new AbortController().signal).save(head, archive, endless());`;
+      await new ResticRepository(access, "", new AbortController().signal).upload(head, archive).save(endless());`;
     // In place of setpriv, so no signal can come first. Its status is 124 if its input stays open.
     const fake = `#!/bin/sh\nexec >${directory}/pipe 2>&1\ntimeout 1 cat >/dev/null; echo $?\n`;
     writeFileSync(join(directory, "setpriv"), fake, { mode: 0o755 });
@@ -69,7 +96,7 @@ describe("a repository", { skip }, () => {
 
   it("expires only this cluster's regular archives that newer ones have replaced", async () => {
     const save = (it: SnapshotHead, file = archive.file) =>
-      repository.save(it, { ...archive, file }, ReadableStream.from([Buffer.from(it.id)]));
+      repository.upload(it, { ...archive, file }).save(ReadableStream.from([Buffer.from(it.id)]));
     await Promise.all([
       save(head("expired", 0.15)),
       save(head("morning", 0.1)),

@@ -26,6 +26,10 @@ const KEPT_REPLACED = ["--keep-within=30d"];
 /** The share of the data that one check reads. */
 const CHECKED_SHARE = "5%";
 const LOCKED = "repository is already locked";
+/** restic 0.18 prints this for a dead server, wrong keys or a missing bucket, and retries for a quarter of an hour. */
+const OPENING_RETRIED = /^Stat\(<config\/>\) returned error, retrying after [^:]*: (.*)/m;
+/** restic is ended at this number of such lines. */
+const OPENINGS_MAX = 2;
 /** A longer message of restic is cut. */
 const MESSAGE_LENGTH_MAX = 500;
 
@@ -34,14 +38,22 @@ export class RepositoryError extends SystemError {}
 /** Another restic uses the repository, or has died within the last 30 minutes. */
 export class RepositoryLockedError extends RepositoryError {}
 
+type Content = AsyncIterable<Uint8Array>;
+
+/** One archive on its way into the repository. Disposal ends an upload that has got no content. */
+export interface Upload extends AsyncDisposable {
+  /** Stores nothing if `content` throws, and rejects with its error. */
+  save(content: Content): Promise<void>;
+}
+
 export interface Repository {
   /** Creates the repository unless it exists. Resolves with whether it is new. */
   prepare(): Promise<boolean>;
   /** Removes the locks of dead processes. */
   unlock(): Promise<void>;
   list(): Promise<readonly SavedSnapshot[]>;
-  /** Stores nothing if `content` throws, and rejects with its error. */
-  save(head: SnapshotHead, archive: Archive, content: AsyncIterable<Uint8Array>): Promise<void>;
+  /** Starts restic, which takes most of a second to derive its key and to take its lock. */
+  upload(head: SnapshotHead, archive: Archive): Upload;
   /** Ends the stream only after the whole archive. */
   read(source: RestoredCopy["source"], into: Writable): Promise<void>;
   /** Removes this cluster's old archives, and no other's. */
@@ -87,7 +99,7 @@ export class ResticRepository implements Repository {
     return readCatalog(JSON.parse(await this.#run("snapshots", "--no-lock", "--json")));
   }
 
-  async save(head: SnapshotHead, archive: Archive, content: AsyncIterable<Uint8Array>) {
+  upload(head: SnapshotHead, archive: Archive): Upload {
     const cancel = new AbortController();
     // All archives of a snapshot have its time, so that they expire together.
     const time = new Date(head.timeMs).toISOString().slice(0, 19).replace("T", " ");
@@ -96,9 +108,23 @@ export class ResticRepository implements Repository {
       ...[`--host=${head.cluster}`, `--time=${time}`],
       ...tagsOf(head, archive).map((tag) => `--tag=${tag}`),
     ];
-    const restic = this.#start(words, cancel.signal);
-    const input = holdInput(restic);
-    restic.child.stdout?.resume();
+    const start = () => holdingInput(this.#start(words, cancel.signal));
+    let restic = start();
+    return {
+      save: (content) => {
+        // The reason of an early failure may have passed, such as a lock.
+        if (restic.child.exitCode !== null) restic = start();
+        return this.#feed(restic, content, cancel);
+      },
+      async [Symbol.asyncDispose]() {
+        cancel.abort();
+        await restic.ended;
+      },
+    };
+  }
+
+  async #feed(restic: StreamingProgram, content: Content, cancel: AbortController): Promise<void> {
+    const input = restic.child.stdin as Writable;
     let failure: { readonly error: unknown } | undefined;
     async function* watched() {
       try {
@@ -155,7 +181,13 @@ export class ResticRepository implements Repository {
       RESTIC_PASSWORD: password,
     };
     const signal = AbortSignal.any(cancel ? [this.#signal, cancel] : [this.#signal]);
-    return startProgram(["restic", ...words], { environment, signal });
+    const restic = startProgram(["restic", ...words], { environment, signal });
+    let openings = 0;
+    restic.child.stderr?.on("data", (output: string) => {
+      openings += output.split("\n").filter((line) => OPENING_RETRIED.test(line)).length;
+      if (openings >= OPENINGS_MAX && !restic.child.killed) restic.child.kill("SIGINT");
+    });
+    return restic;
   }
 
   async #run(...words: readonly string[]): Promise<string> {
@@ -180,15 +212,16 @@ export class ResticRepository implements Repository {
  * restic stores whatever it has read when its input ends, and the input of a killed daemon ends. So a second process
  * keeps it open while restic lives. Only `end()` then ends it, which shuts the socket down.
  */
-function holdInput({ child, ended }: StreamingProgram): Writable {
-  const input = child.stdin as Writable;
-  if (child.pid === undefined) return input;
+function holdingInput(restic: StreamingProgram): StreamingProgram {
+  const { child, ended } = restic;
+  child.stdout?.resume();
+  if (child.pid === undefined) return restic;
   const holder = spawn("tail", [`--pid=${child.pid}`, "-f", "/dev/null"], {
-    stdio: ["ignore", "ignore", "ignore", input],
+    stdio: ["ignore", "ignore", "ignore", child.stdin],
   });
   holder.on("error", () => child.kill("SIGKILL"));
   void ended.then(() => holder.kill());
-  return input;
+  return restic;
 }
 
 /** restic's own reason, without credentials. */
@@ -196,7 +229,9 @@ export function resticFailure(stderr: string, access: RepositoryAccess): Reposit
   const { repository, password, variables } = access;
   const lines = stderr.split("\n").filter((line) => line.trim() !== "");
   const locked = lines.find((line) => line.includes(LOCKED));
-  const line = locked ?? lines.findLast((it) => it.startsWith("Fatal:")) ?? lines.at(-1) ?? "";
+  const last = lines.findLast((it) => it.startsWith("Fatal:")) ?? lines.at(-1) ?? "";
+  const retried = last.includes("context canceled") ? OPENING_RETRIED.exec(stderr)?.[1] : undefined;
+  const line = locked ?? retried ?? last;
   const inURL = /:\/\/[^:/@]*:(.*)@/s.exec(repository)?.[1] ?? "";
   const reason = masked(line.replace(/^Fatal: /, ""), [
     password,

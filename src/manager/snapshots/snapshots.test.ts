@@ -30,8 +30,10 @@ async function leader(schedule: string, restores: readonly Restore[] = []) {
   const repository: Repository = {
     prepare: async () => false,
     list: async () => [],
-    unlock: async () => {},
-    save: call("save"),
+    unlock: async () => {
+      if (failures.get("save") instanceof RepositoryLockedError) failures.delete("save");
+    },
+    upload: () => ({ save: call("save"), [Symbol.asyncDispose]: async () => {} }),
     read: call("read"),
     expire: call("expire"),
     check: call("check"),
@@ -91,6 +93,13 @@ test("another restic's lock delays the expiry, and is no problem", async () => {
   await using loop = await leader("@daily");
   loop.failures.set("expire", new RepositoryLockedError("locked"));
   assert.equal(await loop.callsIn(0), "save check expire");
+  assert.deepEqual(loop.problems(), []);
+});
+
+test("a dead leader's lock does not fail a snapshot", async () => {
+  await using loop = await leader("@daily");
+  loop.failures.set("save", new RepositoryLockedError("locked"));
+  assert.equal(await loop.callsIn(0), "save save check expire");
   assert.deepEqual(loop.problems(), []);
 });
 

@@ -194,6 +194,7 @@ export class Snapshots implements Startable {
     const { checkedAtMs, upkeepError: earlier } = snapshotResults(job.store.view());
     let outcome: Pick<SnapshotResults, "checkedAtMs" | "upkeepError"> = {};
     try {
+      await job.repository.unlock();
       // Nothing is removed from a damaged repository.
       if (timeMs - (checkedAtMs ?? -Infinity) >= CHECK_MS) {
         await job.repository.check();

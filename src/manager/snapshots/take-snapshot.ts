@@ -22,7 +22,7 @@ import {
 } from "./catalog.ts";
 import { type CopyGroup, copyGroups, servicesOf, type UsedCopy } from "./inventory.ts";
 import { askNode, type Job, measure, patiently } from "./node-files.ts";
-import { RepositoryError } from "./repository.ts";
+import { RepositoryError, RepositoryLockedError } from "./repository.ts";
 
 /** A longer reason is cut. */
 const REASON_LENGTH_MAX = 600;
@@ -65,7 +65,6 @@ export async function takeSnapshot(
   const fail = (group: CopyGroup, failure: unknown) =>
     void failures.push(failureOf(group, spare(failure), failure));
   try {
-    await job.repository.unlock();
     const planned: { group: CopyGroup; sizes: ReadonlyMap<string, number> }[] = [];
     const expected: string[] = [];
     for (const group of copyGroups(job.store.view())) {
@@ -73,24 +72,45 @@ export async function takeSnapshot(
       expected.push(...(sizes?.keys() ?? group.copies.map(fileOf)));
       if (sizes?.size) planned.push({ group, sizes });
     }
-    await backUpState((content) =>
-      job.repository.save(head, { file: CLUSTER_FILE, bytes: 0, expected }, content),
-    ).catch((failure) => (error = `the cluster's state was not saved: ${spare(failure)}`));
-    for (const { group, sizes } of planned) {
-      try {
-        const saved = await patiently(job, () => saveGroup(job, head, group, sizes));
-        totals.volumes += saved.sizes.length;
-        totals.bytes += saved.sizes.reduce((sum, size) => sum + size, 0);
-        totals.pauseMs = Math.max(totals.pauseMs, saved.pauseMs);
-      } catch (failure) {
-        fail(group, failure);
+    const state = saveState(job, { head, expected }, backUpState).catch(
+      (failure) => void (error = `the cluster's state was not saved: ${spare(failure)}`),
+    );
+    const saveGroups = async () => {
+      for (const { group, sizes } of planned) {
+        try {
+          const saved = await patiently(job, () => saveGroup(job, head, group, sizes, state));
+          totals.volumes += saved.sizes.length;
+          totals.bytes += saved.sizes.reduce((sum, size) => sum + size, 0);
+          totals.pauseMs = Math.max(totals.pauseMs, saved.pauseMs);
+        } catch (failure) {
+          fail(group, failure);
+        }
       }
-    }
+    };
+    for (const end of await Promise.allSettled([state, saveGroups()]))
+      if (end.status === "rejected") throw end.reason;
   } catch (failure) {
     job.signal.throwIfAborted();
     error = messageOf(failure);
   }
   return { ...totals, failures, ...defined({ error }) };
+}
+
+/** It is the snapshot's first archive, so it meets the lock of a leader that has died in an expiry. */
+async function saveState(
+  { repository }: Job,
+  { head, expected }: { readonly head: SnapshotHead; readonly expected: readonly string[] },
+  backUpState: BackUpState,
+): Promise<void> {
+  const archive = { file: CLUSTER_FILE, bytes: 0, expected };
+  const save = () => backUpState((content) => repository.upload(head, archive).save(content));
+  try {
+    await save();
+  } catch (error) {
+    if (!(error instanceof RepositoryLockedError)) throw error;
+    await repository.unlock();
+    await save();
+  }
 }
 
 /** By file, without the empty volumes. */
@@ -101,14 +121,17 @@ async function sizesOf(job: Job, planned: CopyGroup): Promise<ReadonlyMap<string
   return new Map(entries.filter(([, size]) => size > 0));
 }
 
-/** Its failure is final once an archive is stored, because the others would then be from another moment. */
+/**
+ * Saves a group after `state` has shown that the repository works. A failure is final once an archive is stored, because
+ * the others would then be from another moment.
+ */
 async function saveGroup(
   job: Job,
   head: SnapshotHead,
   planned: CopyGroup,
   measured: ReadonlyMap<string, number>,
+  state: Promise<void>,
 ): Promise<{ readonly sizes: readonly number[]; readonly pauseMs: number }> {
-  const { place, method, copies } = atPresent(job.store.view(), planned);
   const expected = [...measured.keys()];
   const sizes: number[] = [];
   const archiveOf = (copy: UsedCopy, bytes: number) => ({
@@ -117,6 +140,18 @@ async function saveGroup(
     expected,
     copy,
   });
+  // The first archive's restic starts while the state is saved and the node copies.
+  const first = planned.copies.find((copy) => measured.has(fileOf(copy)));
+  await using early =
+    first === undefined || planned.method === "live"
+      ? undefined
+      : job.repository.upload(head, archiveOf(first, measured.get(fileOf(first)) ?? 0));
+  await state;
+  const { place, method, copies } = atPresent(job.store.view(), planned);
+  const uploadOf = (copy: UsedCopy, bytes: number) =>
+    early && copy.volume === first?.volume && place.nodeID === first.place.nodeID
+      ? early
+      : job.repository.upload(head, archiveOf(copy, bytes));
   try {
     if (method === "live") {
       for (const copy of copies) {
@@ -134,7 +169,7 @@ async function saveGroup(
     for (const [index, copy] of copies.entries()) {
       const bytes = answer.sizes[index] ?? 0;
       if (bytes === 0) continue;
-      await job.repository.save(head, archiveOf(copy, bytes), exchange.reader.bytes(bytes));
+      await uploadOf(copy, bytes).save(exchange.reader.bytes(bytes));
       sizes.push(bytes);
     }
     return { sizes, pauseMs: answer.pauseMs };
@@ -154,7 +189,7 @@ export async function saveDirectly(
   const { volume, place } = archive.copy;
   using exchange = askNode(job, place, { kind: "stream", volume, isLive });
   await exchange.reader.line(filesAnswer);
-  await job.repository.save(head, archive, exchange.reader.bytes());
+  await job.repository.upload(head, archive).save(exchange.reader.bytes());
 }
 
 /** The group on its present node, because a move may end during a snapshot. Throws if its files are no service's data. */

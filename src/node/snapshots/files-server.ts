@@ -5,6 +5,7 @@ import { pipeline } from "node:stream/promises";
 import { NotFoundError } from "../../base/errors.ts";
 import { Serial } from "../../base/serial.ts";
 import { DIRECTORY_LABEL } from "../../shared/cluster/volumes/project-mounts.ts";
+import { PAYLOAD_BYTES_MAX } from "../../shared/protocol/relay-frames.ts";
 import {
   type FilesRequest,
   filesRequest,
@@ -63,8 +64,10 @@ export class FilesServer {
         const order = { directories, isLimited: request.isLimited, signal, owner };
         const { answer, archives } = await pausedCopy(components, order);
         connection.write(lineOf(answer));
-        for (const file of archives)
-          await pipeline(file.createReadStream({ start: 0 }), connection, { end: false, signal });
+        for (const file of archives) {
+          const archive = file.createReadStream({ start: 0, highWaterMark: PAYLOAD_BYTES_MAX });
+          await pipeline(archive, connection, { end: false, signal });
+        }
         return;
       }
       case "stream": {

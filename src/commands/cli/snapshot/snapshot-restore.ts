@@ -20,7 +20,8 @@ import { describeSnapshots, timeText } from "./snapshot-text.ts";
 export const REPOSITORY_MS_MAX = 300_000;
 /** The command fails if the services do not work after this time. A database may first replay its log. */
 const START_MS_MAX = 600_000;
-const LOOK_MS = 500;
+/** The pause between two questions grows by 2 % each time, so a short wait ends promptly. */
+const LOOK_MS = { first: 50, growth: 1.02, max: 500 };
 
 type Host = string | undefined;
 
@@ -39,12 +40,12 @@ export async function awaitStatus<T>(
   host: Host,
   pick: (status: SnapshotStatusAnswer) => T | undefined,
 ): Promise<T> {
-  for (;;) {
+  for (let pauseMs = LOOK_MS.first; ; pauseMs *= LOOK_MS.growth) {
     const result = pick(
       (await askPatiently(host, "/weft/snapshots/status")) as SnapshotStatusAnswer,
     );
     if (result !== undefined) return result;
-    await sleep(LOOK_MS);
+    await sleep(Math.min(pauseMs, LOOK_MS.max));
   }
 }
 
