@@ -1,21 +1,28 @@
 /** The part "snapshots": `weft snapshot now` for a worker's volume, compared with tar into restic on one host. */
-import { writeFileSync } from "node:fs";
+import { cpSync, writeFileSync } from "node:fs";
 import { readFile, writeFile } from "node:fs/promises";
 import type { Host } from "../../src/lab/host.ts";
 import { snapshot, succeeded } from "../../test/support/snapshots.ts";
 import { Swarm } from "../../test/support/swarm.ts";
+import { withCPUTime } from "../cpu.ts";
 import type { Progress } from "../progress.ts";
 
 const FILE_MEGABYTES = 10;
 const WAIT = { timeoutMs: 3_600_000 };
 const PLAIN = "RESTIC_REPOSITORY=/var/lib/plain RESTIC_PASSWORD=bench restic --quiet";
 
+export interface Cost {
+  readonly wallMs: number;
+  /** The CPU time of all hosts. */
+  readonly cpuMs: number;
+}
+
 export interface SnapshotResult {
   readonly megabytes: number;
-  readonly snapshotMs: number;
-  readonly plainMs: number;
+  readonly snapshot: Cost;
+  readonly plain: Cost;
   readonly pauseMs: number;
-  /** Of the daemon that has grown more. */
+  /** The largest growth of a daemon. */
   readonly growthBytes: number;
   /** The repository's growth after a change of 1 %, as a part of its size. */
   readonly addedShare: number;
@@ -44,15 +51,17 @@ async function measure(megabytes: number): Promise<SnapshotResult> {
   const random = (count: number) => `head -c ${count * FILE_MEGABYTES}MB /dev/urandom`;
   const split = `split -b ${FILE_MEGABYTES}MB -a 4`;
   const files = megabytes / FILE_MEGABYTES;
-  await sh(worker, `cd ${data}; ${random(files)} | ${split}; sync; ${PLAIN} init`);
-  const plainMs = await timed(() => sh(worker, `tar -c -C ${data} . | ${PLAIN} backup --stdin`));
-  await sh(worker, "rm -r /var/lib/plain");
-
+  await sh(worker, `cd ${data}; ${random(files)} | ${split}; sync`);
   writeFileSync(manager.path("/run/password"), "bench");
   await run("enable", "/var/lib/repository", "--password-file", "/run/password");
+  // restic chooses the cost of a key by the machine's load, so both repositories get the same one.
+  cpSync(manager.path("/var/lib/repository"), worker.path("/var/lib/plain"), { recursive: true });
+  const plain = await costOf(() => sh(worker, `tar -c -C ${data} . | ${PLAIN} backup --stdin`));
+  await sh(worker, "rm -r /var/lib/plain; sync");
+
   const before = await Promise.all(swarm.hosts.map((host) => memoryOf(host, { resetsPeak: true })));
   let output = "";
-  const snapshotMs = await timed(async () => (output = await run("now")));
+  const cost = await costOf(async () => (output = await run("now")));
   const after = await Promise.all(swarm.hosts.map((host) => memoryOf(host, { resetsPeak: false })));
 
   const stored = async () => Number.parseInt(await sh(manager, "du -sb /var/lib/repository"), 10);
@@ -65,8 +74,8 @@ async function measure(megabytes: number): Promise<SnapshotResult> {
   await run("now");
   return {
     megabytes,
-    snapshotMs,
-    plainMs,
+    snapshot: cost,
+    plain,
     pauseMs: 1_000 * Number(/pause was ([\d.]+) s/.exec(output)?.[1]),
     growthBytes: Math.max(...after.map((bytes, index) => bytes - (before[index] ?? 0))),
     addedShare: (await stored()) / first - 1,
@@ -82,8 +91,8 @@ async function memoryOf(host: Host, { resetsPeak }: { readonly resetsPeak: boole
   );
 }
 
-async function timed(work: () => Promise<unknown>): Promise<number> {
+async function costOf(work: () => Promise<unknown>): Promise<Cost> {
   const startMs = performance.now();
-  await work();
-  return performance.now() - startMs;
+  const { busyS } = await withCPUTime(work);
+  return { wallMs: performance.now() - startMs, cpuMs: 1_000 * busyS };
 }

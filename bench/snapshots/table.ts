@@ -8,6 +8,7 @@ const TITLES = [
   "snapshot",
   "tar into restic",
   "ratio",
+  "of CPU time",
   "pause",
   "a daemon grows",
   "1 % adds",
@@ -16,14 +17,15 @@ const TITLES = [
 export function renderSnapshots(results: readonly SnapshotResult[]): string {
   const rows = results.map((result) => [
     `${result.megabytes} MB`,
-    milliseconds(result.snapshotMs),
-    milliseconds(result.plainMs),
-    (result.snapshotMs / result.plainMs).toFixed(2),
+    milliseconds(result.snapshot.wallMs),
+    milliseconds(result.plain.wallMs),
+    (result.snapshot.wallMs / result.plain.wallMs).toFixed(2),
+    (result.snapshot.cpuMs / result.plain.cpuMs).toFixed(2),
     milliseconds(result.pauseMs),
     bytesText(result.growthBytes),
     `${(100 * result.addedShare).toFixed(1)} %`,
   ]);
-  const title = "Snapshots: a worker's volume; the limits are a ratio of 1.5, 50 MB and 5 %";
+  const title = "Snapshots: a worker's volume of random files, into a directory of the manager";
   const columns = TITLES.map((each) => ({ title: each }));
   return [title, "", renderTable(columns, rows)].join("\n");
 }
