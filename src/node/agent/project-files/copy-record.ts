@@ -3,6 +3,7 @@
  * removes it with the volume.
  */
 import { dirname, join } from "node:path";
+import { defined } from "../../../base/data/defined.ts";
 import { type FileFormat, formatFields, readFormatted } from "../../../base/disk/file-format.ts";
 import { readIfPresent, replaceFile } from "../../../base/disk/files.ts";
 import type { Content, Copied } from "./copy-plan.ts";
@@ -17,6 +18,8 @@ export interface CopyRecord {
   readonly services: Readonly<Record<string, string>>;
   /** The volume was empty, and its first copy is not complete yet. */
   readonly isNew: boolean;
+  /** The last move that has brought the volume's files here. */
+  readonly move?: string;
 }
 
 export const EMPTY_RECORD: CopyRecord = {
@@ -32,8 +35,8 @@ export function readRecord(volumePath: string): CopyRecord | undefined {
   const path = pathOf(volumePath);
   const text = readIfPresent(path);
   if (text === undefined) return undefined;
-  const { files, earlier, services, isNew } = readFormatted(path, text, FORMAT) as Stored;
-  return { files: new Map(files), earlier, services, isNew };
+  const { files, earlier, services, isNew, move } = readFormatted(path, text, FORMAT) as Stored;
+  return { files: new Map(files), earlier, services, isNew, ...defined({ move }) };
 }
 
 export async function writeRecord(volumePath: string, record: CopyRecord): Promise<void> {

@@ -144,6 +144,20 @@ it("a volume that has moved here keeps its files, and gets the missing ones", as
   assert.deepEqual(await volume.prepare(release({ edited: "2" })), ["edited"]);
 });
 
+it("a move changes no file, also to a node that has had an earlier release", async () => {
+  await volume.copy(release({ edited: "1", deleted: "1" }));
+  fs.rmSync(at("deleted"));
+  write({ edited: "mine", page: "2" });
+  const files = { edited: "2", deleted: "2", page: "2" };
+  const move = { id: "m", hasRun: true };
+  assert.deepEqual(await volume.prepare(release(files, { move })), []);
+  assert.deepEqual(await volume.copy(release(files, { move })), []);
+  await volume.copy(release(files, { service: "job", move: { ...move, hasRun: false } }));
+  assert.deepEqual(filesIn(), { edited: "mine", page: "2" });
+  await volume.copy(release({ ...files, page: "3" }));
+  assert.deepEqual(filesIn(), { edited: "mine", page: "3" });
+});
+
 it("a restored snapshot gets the present release's files, and keeps the program's", async () => {
   await volume.copy(release({ page: "1", old: "1", edited: "1" }));
   write({ edited: "mine" });

@@ -2,6 +2,7 @@
 import { hash } from "node:crypto";
 import { stat } from "node:fs/promises";
 import { posix } from "node:path";
+import { defined } from "../../../base/data/defined.ts";
 import { type PackEntry, privateEntriesOf } from "../../../shared/cluster/tasks/packs.ts";
 import type { Layout } from "../../../shared/cluster/volumes/project-mounts.ts";
 import type { FileOwner } from "../../engine/engine.ts";
@@ -31,6 +32,8 @@ export interface Delivery {
   readonly layout: Layout;
   /** The owner of a volume that the Engine has just made. */
   readonly root: FileOwner;
+  /** The task is among the first after a move to this node. `hasRun`: its predecessor has run with the same files. */
+  readonly move?: { readonly id: string; readonly hasRun: boolean };
 }
 
 export class DirectoryVolume {
@@ -54,7 +57,7 @@ export class DirectoryVolume {
 
   /** Resolves with the paths at which `copy` would lose the program's files. It changes no file of the volume. */
   async prepare(delivery: Delivery): Promise<readonly string[]> {
-    const record = readRecord(this.#path);
+    const record = this.#recordFor(delivery);
     if (record === undefined || hasStartedWith(record, delivery)) return [];
     const { conflicts } = await this.#plan(record.files, delivery.tracked);
     // Another service may copy this release, which may then be undone before this task starts.
@@ -65,12 +68,17 @@ export class DirectoryVolume {
 
   /**
    * Copies the files into the volume. It copies nothing if it resolves with conflicts. A volume that has files and no
-   * record has moved here, or was restored here. It keeps them all, and gets the missing ones.
+   * record has moved here, or was restored here. It keeps them all. It gets the missing ones, unless the program
+   * has deleted them before the move.
    */
   async copy(delivery: Delivery): Promise<readonly string[]> {
-    const { service, tracked, untracked } = delivery;
-    const known = readRecord(this.#path);
+    const { tracked, untracked, move } = delivery;
+    const known = this.#recordFor(delivery);
     if (known !== undefined && hasStartedWith(known, delivery)) return [];
+    if (known === undefined && move?.hasRun) {
+      await this.#noteCopy(EMPTY_RECORD, delivery);
+      return [];
+    }
     const mayBeNew = known === undefined || untracked.entries.length > 0;
     const record = mayBeNew && (await this.#hasNoFiles()) ? await this.#firstRecord() : known;
     if (record?.isNew) {
@@ -80,10 +88,7 @@ export class DirectoryVolume {
     const plan = await this.#plan(record?.files ?? new Map(), tracked);
     if (record?.isNew === false && plan.conflicts.length > 0) return plan.conflicts;
     await this.#apply(plan, tracked);
-    const services = { ...record?.services, [service]: digestOf(delivery) };
-    const files = copiedOf(tracked.entries);
-    const earlier = earlierAfter(record ?? EMPTY_RECORD, files);
-    await writeRecord(this.#path, { files, earlier, services, isNew: false });
+    await this.#noteCopy(record ?? EMPTY_RECORD, delivery);
     return [];
   }
 
@@ -103,6 +108,23 @@ export class DirectoryVolume {
       if (content !== undefined) files.set(path, { content, mode: files.get(path)?.mode ?? 0 });
     }
     await writeRecord(this.#path, { ...record, files, services: {} });
+  }
+
+  /** The record that describes the volume's files. After a move back to this node, that of the earlier stay does not. */
+  #recordFor({ move }: Delivery): CopyRecord | undefined {
+    const record = readRecord(this.#path);
+    return move === undefined || record?.move === move.id ? record : undefined;
+  }
+
+  async #noteCopy(record: CopyRecord, delivery: Delivery): Promise<void> {
+    const files = copiedOf(delivery.tracked.entries);
+    await writeRecord(this.#path, {
+      files,
+      earlier: earlierAfter(record, files),
+      services: { ...record.services, [delivery.service]: digestOf(delivery) },
+      isNew: false,
+      ...defined({ move: delivery.move?.id ?? record.move }),
+    });
   }
 
   /** Whether the volume has no files. Empty directories do not count. */

@@ -1,13 +1,16 @@
 /** Brings the writable directories of a Compose project to the release of a task. */
 import { posix } from "node:path";
+import { defined } from "../../../base/data/defined.ts";
 import { writeFailure } from "../../../base/disk/files.ts";
 import { ConflictError } from "../../../base/errors.ts";
 import { Serial } from "../../../base/serial.ts";
 import { command } from "../../../base/text/shell-command.ts";
 import { shortList } from "../../../base/text/short-list.ts";
 import type { Mount, Task } from "../../../shared/cluster/objects.ts";
+import { asReplica } from "../../../shared/cluster/tasks/one-off.ts";
 import { isCopied, packKeyOf } from "../../../shared/cluster/tasks/packs.ts";
 import {
+  isComposeService,
   layoutOf,
   replacesDirectory,
   UNTRACKED_LABEL,
@@ -95,6 +98,7 @@ export class ProjectDirectories {
       untracked: await this.#packOf(task, mount.volumeOptions?.labels?.[UNTRACKED_LABEL]),
       layout: layout.map((it) => ({ ...it, uid: root.uid + it.uid, gid: root.gid + it.gid })),
       root,
+      ...defined({ move: moveOf(task, mount) }),
     };
   }
 
@@ -103,8 +107,15 @@ export class ProjectDirectories {
   }
 }
 
-function directoriesOf({ spec }: Task): readonly Mount[] {
-  return spec.containerSpec.mounts?.filter(replacesDirectory) ?? [];
+/** The tasks of a move mount these volumes too. They have no tracked files, and must not count as a release without any. */
+function directoriesOf(task: Task): readonly Mount[] {
+  if (!isComposeService(asReplica(task).serviceAnnotations.labels)) return [];
+  return task.spec.containerSpec.mounts?.filter(replacesDirectory) ?? [];
+}
+
+function moveOf({ movedCopies, orchestration }: Task, { source }: Mount): Delivery["move"] {
+  const moved = movedCopies?.find(({ volume }) => volume === source);
+  return moved && { id: moved.continues.at(-1) ?? "", hasRun: orchestration?.origin === "move" };
 }
 
 function trackedKeyOf({ spec }: Task, volume: Mount): string | undefined {

@@ -1,0 +1,49 @@
+import assert from "node:assert/strict";
+import { mkdirSync, mkdtempDisposableSync, readdirSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { it } from "node:test";
+import type { Labels, Mount, Task } from "../../../shared/cluster/objects.ts";
+import { INTO_VOLUME, packSource } from "../../../shared/cluster/tasks/packs.ts";
+import { makeTask, makeTaskSpec } from "../../../shared/cluster/testing/factories.ts";
+import {
+  COMPOSE_SERVICE_LABEL,
+  DIRECTORY_LABEL,
+} from "../../../shared/cluster/volumes/project-mounts.ts";
+import { ProjectDirectories, type ProjectDirectoriesComponents } from "./project-directories.ts";
+
+const VOLUME: Mount = {
+  type: "volume",
+  source: "shop_html",
+  target: "/html",
+  volumeOptions: { labels: { [DIRECTORY_LABEL]: "./html" } },
+};
+const PACK: Mount = { type: "bind", source: packSource("html"), target: `/html${INTO_VOLUME}` };
+
+function taskOf(labels: Labels, mounts: readonly Mount[]): Task {
+  const spec = makeTaskSpec({ containerSpec: { image: "app", mounts } });
+  return { ...makeTask({ spec }), serviceAnnotations: { name: "shop_app", labels } };
+}
+
+it("a task from outside the project, such as a move's sender, deletes no tracked file", async () => {
+  using top = mkdtempDisposableSync(join(tmpdir(), "weft-volume-"));
+  const path = join(top.path, "_data");
+  mkdirSync(path);
+  const entries = [{ kind: "file", path: "page", mode: 0o644, data: Buffer.from("1") }];
+  const directories = new ProjectDirectories({
+    facts: { now: { tasks: new Map() } },
+    engine: {
+      inspectVolume: async () => ({ files: { path } }),
+      containerRoot: async () => ({ uid: process.getuid?.(), gid: process.getgid?.() }),
+    },
+    files: { packOf: async () => ({ entries }) },
+  } as unknown as ProjectDirectoriesComponents);
+  for (const task of [
+    taskOf({ [COMPOSE_SERVICE_LABEL]: "app" }, [VOLUME, PACK]),
+    taskOf({}, [VOLUME]),
+  ]) {
+    await directories.prepare(task);
+    await directories.copy(task, async () => []);
+    assert.deepEqual(readdirSync(path), ["page"]);
+  }
+});
