@@ -324,6 +324,19 @@ describe("a failed release", () => {
     assert.match(Failure?.Stayed[0]?.Reason ?? "", /port '8080' is already in use/);
   });
 
+  it("marks its tasks for their nodes, and a rollback or a later release does not", async () => {
+    await using stack = await ReleasedStack.start();
+    const marks = () => stack.cluster.running(stack.service("db").id).map(({ isUndo }) => isUndo);
+    await stack.deploy([db("v1")]);
+    await stack.deploy([db("crash")]);
+    assert.deepEqual(marks(), [true]);
+    await stack.deploy([db("v2")]);
+    assert.deepEqual(marks(), [undefined]);
+    await stack.deploy([db("crash")]);
+    await stack.rollBack(1);
+    assert.deepEqual([stack.running, marks()], [{ db: "v1" }, [undefined]]);
+  });
+
   it("returns configs and secrets to their earlier content", async () => {
     await using stack = await ReleasedStack.start();
     await stack.deploy(...withFiles("v1", "one"));

@@ -30,6 +30,7 @@ export function newTask(
   init: NewTaskInit,
 ): Task {
   const { service, deadlines, nextRevision } = context;
+  const { updateStatus } = service;
   return {
     id: newID(),
     version: { index: 0 },
@@ -41,6 +42,7 @@ export function newTask(
     ...defined({ jobIteration: service.jobStatus?.jobIteration }),
     ...nextVersionOf(context, occasion),
     ...present({ isOfRelease: releaseDefaultsOf(service) !== undefined }),
+    ...present({ isUndo: isUnfinished(updateStatus) && updateStatus?.failure !== undefined }),
     serviceAnnotations: { name: service.spec.name, labels: service.spec.labels },
     status: { timestamp: deadlines.now, state: "new", message: "created" },
     networksAttachments: [],

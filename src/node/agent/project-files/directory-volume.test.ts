@@ -105,6 +105,18 @@ for (const [name, own, next, conflict] of [
   });
 }
 
+it("an undo returns the earlier files, and loses none that the newer program has changed", async () => {
+  const earlier = { "d/conf": "1", shape: "1", page: "1" };
+  await volume.copy(release(earlier));
+  await volume.copy(release({ "d/conf": "2", "shape/a": "2", page: "2", db: "2" }));
+  write({ "d/conf": "mine", "shape/a": "mine", db: "rows" });
+  const undo = release(earlier, { undoID: "t" });
+  assert.deepEqual(await volume.prepare(undo), []);
+  assert.deepEqual(await volume.copy(undo), []);
+  const kept = { "d/.conf.undone-t": "mine", ".shape.undone-t/a": "mine", db: "rows" };
+  assert.deepEqual(filesIn(), { ...earlier, ...kept });
+});
+
 it("a preparation writes no file", async () => {
   await volume.copy(release({ a: "1" }));
   assert.deepEqual(await volume.prepare(release({ a: "2" })), []);

@@ -16,6 +16,8 @@ const ENGINES_MODE = 0o755;
 const SEARCHED_MAX = 5_000;
 /** The number of earlier contents in the record. After a restore, an older one counts as the program's. */
 const EARLIER_MAX = 5_000;
+/** The part of its name that a file keeps when it is set aside. A whole name has 255 bytes at most. */
+const NAME_BYTES_MAX = 210;
 
 /** Files of a project. `owner` gets those that other users cannot read. */
 export interface Pack {
@@ -34,6 +36,8 @@ export interface Delivery {
   readonly root: FileOwner;
   /** The task is among the first after a move to this node. `hasRun`: its predecessor has run with the same files. */
   readonly move?: { readonly id: string; readonly hasRun: boolean };
+  /** Set in an undo, which sets a conflicting file aside. Its new name has this ID, so no web client can guess it. */
+  readonly undoID?: string;
 }
 
 export class DirectoryVolume {
@@ -60,6 +64,7 @@ export class DirectoryVolume {
     const record = this.#recordFor(delivery);
     if (record === undefined || hasStartedWith(record, delivery)) return [];
     const { conflicts } = await this.#plan(record.files, delivery.tracked);
+    if (conflicts.length > 0 && delivery.undoID !== undefined) return [];
     // Another service may copy this release, which may then be undone before this task starts.
     const { [delivery.service]: _, ...services } = record.services;
     if (conflicts.length === 0) await writeRecord(this.#path, { ...record, services });
@@ -72,7 +77,7 @@ export class DirectoryVolume {
    * has deleted them before the move.
    */
   async copy(delivery: Delivery): Promise<readonly string[]> {
-    const { tracked, untracked, move } = delivery;
+    const { tracked, untracked, move, undoID } = delivery;
     const known = this.#recordFor(delivery);
     if (known !== undefined && hasStartedWith(known, delivery)) return [];
     if (known === undefined && move?.hasRun) {
@@ -85,8 +90,10 @@ export class DirectoryVolume {
       await this.#lay(delivery);
       await this.#apply(await this.#plan(new Map(), untracked), untracked);
     }
+    const isKnown = record?.isNew === false;
+    if (isKnown && undoID !== undefined) await this.#setAside(record.files, tracked, undoID);
     const plan = await this.#plan(record?.files ?? new Map(), tracked);
-    if (record?.isNew === false && plan.conflicts.length > 0) return plan.conflicts;
+    if (isKnown && undoID === undefined && plan.conflicts.length > 0) return plan.conflicts;
     await this.#apply(plan, tracked);
     await this.#noteCopy(record ?? EMPTY_RECORD, delivery);
     return [];
@@ -125,6 +132,16 @@ export class DirectoryVolume {
       isNew: false,
       ...defined({ move: delivery.move?.id ?? record.move }),
     });
+  }
+
+  /** Makes room for the earlier release's files. A file at a path that this release lacks stays. */
+  async #setAside(last: Copied, tracked: Pack, undoID: string): Promise<void> {
+    const needed = copiedOf(tracked.entries);
+    for (const path of (await this.#plan(last, tracked)).conflicts.filter((it) => needed.has(it))) {
+      // With the dot, a pattern such as conf.d/* does not match it.
+      const name = `.${Buffer.from(posix.basename(path)).toString("utf8", 0, NAME_BYTES_MAX)}`;
+      await this.#tree.rename(path, `${name}.undone-${undoID}`);
+    }
   }
 
   /** Whether the volume has no files. Empty directories do not count. */

@@ -51,6 +51,11 @@ export class OpenTree {
     );
   }
 
+  /** Gives an entry another name in its directory. */
+  async rename(path: string, name: string): Promise<void> {
+    await this.#at(path, (entry) => fs.rename(entry, `${posix.dirname(entry)}/${name}`));
+  }
+
   /**
    * Writes an entry. A replaced file keeps its owner, because the program may have set that. By default, a new one gets
    * its directory's.

@@ -98,7 +98,7 @@ export class ProjectDirectories {
       untracked: await this.#packOf(task, mount.volumeOptions?.labels?.[UNTRACKED_LABEL]),
       layout: layout.map((it) => ({ ...it, uid: root.uid + it.uid, gid: root.gid + it.gid })),
       root,
-      ...defined({ move: moveOf(task, mount) }),
+      ...defined({ move: moveOf(task, mount), undoID: task.isUndo && task.id }),
     };
   }
 

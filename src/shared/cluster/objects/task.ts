@@ -189,6 +189,8 @@ export interface Task extends ObjectMeta {
   readonly serviceAnnotations: { readonly name: string; readonly labels: Labels };
   /** The service that a task of `weft run` imitates. The leader's `OneOffs` then takes the orchestrator's part. */
   readonly oneOff?: OneOff;
+  /** The task returns its service from a failed version. No user waits for it, so no conflict of files may stop it. */
+  readonly isUndo?: true;
   /** Written by the orchestrator. */
   readonly desiredState: TaskState;
   /** Written by the orchestrator. */
