@@ -38,8 +38,16 @@ it("consecutive ports with the same protocol and addresses are one range", async
       "80-82/tcp every node",
       "443/tcp every node",
       "10000-12000/udp every node",
-      "83/tcp every node, only at 127.0.0.1",
+      "83/tcp every node, if it has this address",
     ],
+  );
+});
+
+it("a restricted port is shown at each of its addresses", async () => {
+  const labels = { "weft.publish.address": "127.0.0.1,::1,eth1" };
+  assert.deepEqual(
+    (await addressesOf(service(range(80, 1), labels))).map(({ Address }) => Address),
+    ["127.0.0.1:80/tcp", "[::1]:80/tcp", "eth1:80/tcp"],
   );
 });
 

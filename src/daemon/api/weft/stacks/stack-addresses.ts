@@ -45,7 +45,7 @@ function urlsOf(snapshot: Snapshot, { spec }: Service, nowMs: number): readonly 
 
 /** A published port at one address. */
 interface Listener extends Port {
-  /** The address at which the port answers. Empty if the node's own address may not answer. */
+  /** The address at which the port answers. For a restricted port it may be a network or an interface. */
   readonly host: string;
   readonly scope: string | undefined;
   readonly targetPort: number;
@@ -92,7 +92,7 @@ function listenersOf(
   own: Node | undefined,
 ): readonly Listener[] {
   const { protocol, publishedPort, targetPort } = port;
-  const onNode = (node: Node | undefined, number: number, scope: string): Listener => {
+  const onNode = (node: Node | undefined, number: number, scope: string): Listener[] => {
     const { allowedSources, boundTo = node?.description?.publishDefault } = publishAccess(
       spec.labels,
       number,
@@ -100,8 +100,8 @@ function listenersOf(
     const isOpen = isUnrestricted(allowedSources) && isUnrestricted(boundTo);
     const common = { protocol, port: number, targetPort, isOpen };
     return boundTo === undefined || IPV4_HALVES.every((half) => boundTo.includes(half))
-      ? { ...common, host: node?.status.addr ?? "", scope }
-      : { ...common, host: "", scope: `${scope}, only at ${boundTo.join(", ")}` };
+      ? [{ ...common, host: node?.status.addr ?? "", scope }]
+      : boundTo.map((host) => ({ ...common, host, scope: `${scope}, if it has this address` }));
   };
   if (port.publishMode === "host") {
     return snapshot
@@ -119,5 +119,8 @@ function listenersOf(
   if (publishedPort === undefined) return [];
   const everywhere = onNode(own, publishedPort, "every node");
   const floating = LABELS.floating.of(spec.labels);
-  return [...floating.map((host) => ({ ...everywhere, host, scope: undefined })), everywhere];
+  const atFloating = everywhere
+    .slice(0, 1)
+    .flatMap((listener) => floating.map((host) => ({ ...listener, host, scope: undefined })));
+  return [...atFloating, ...everywhere];
 }
