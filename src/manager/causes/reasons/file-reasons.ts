@@ -9,8 +9,12 @@ import {
   type Mount,
   type PayloadKind,
 } from "../../../shared/cluster/objects.ts";
+import { stackOf } from "../../../shared/cluster/services/start-order.ts";
 import { packKeyOf } from "../../../shared/cluster/tasks/packs.ts";
-import { isComposeService } from "../../../shared/cluster/volumes/project-mounts.ts";
+import {
+  isComposeService,
+  replacesDirectory,
+} from "../../../shared/cluster/volumes/project-mounts.ts";
 import { type Advice, advice, update } from "../commands.ts";
 import { captured, type Evidence, type Reason } from "./reason.ts";
 
@@ -25,6 +29,14 @@ interface PayloadFile extends FileTarget {
 const NOT_EXECUTABLE = 126;
 /** The error of a write to a read-only mount. With a question mark it is a harmless note of the image nginx. */
 const READ_ONLY = /read-only file system(?!\?)/i;
+
+export const DEPLOY = command("weft", "deploy");
+
+/** Whether the file comes from the service's Compose project. The next deploy would undo any other change of it. */
+export function isOfProject({ snapshot, service }: Evidence, { kind, id }: PayloadFile): boolean {
+  const { spec } = snapshot.get(kind, id) ?? {};
+  return isComposeService(service.spec.labels) && spec !== undefined && stackOf(spec) !== undefined;
+}
 
 export function payloadFiles({
   secrets = [],
@@ -129,6 +141,8 @@ function notExecutable(
   mount: Mount | undefined,
 ): Reason {
   const problem = "the command's file is not executable";
+  if (file ? isOfProject(evidence, file) : mount && isFromProject(mount))
+    return { problem, fix: `Run chmod +x on the project's file, and then ${DEPLOY}.` };
   if (file !== undefined) return { problem, ...replaced(evidence, { ...file, mode: 0o555 }) };
   if (mount?.type !== "bind" || path.includes("..")) {
     return { problem, fix: "Make it executable with chmod +x, and build the image again." };
@@ -137,12 +151,20 @@ function notExecutable(
   return { problem, fix: `On ${evidence.node}, run ${command("chmod", "+x", source)}.` };
 }
 
-function foreignMount(
-  { task, node }: Evidence,
-  { type, source, target, readOnly }: Mount,
-): Reason | undefined {
+function isFromProject(mount: Mount): boolean {
+  return packKeyOf(mount) !== undefined || replacesDirectory(mount);
+}
+
+function foreignMount({ task, node }: Evidence, mount: Mount): Reason | undefined {
+  const { type, source, target, readOnly } = mount;
   const { user, image } = task.spec.containerSpec;
   if (source === undefined) return undefined;
+  if (packKeyOf(mount) !== undefined) {
+    return {
+      problem: `${userText(user)} has no access to the project's files at ${target}`,
+      fix: `Give that user access to them in the project with chmod, and run ${DEPLOY}.`,
+    };
+  }
   const problem = `${userText(user)} has no access to ${type === "bind" ? "" : "the volume "}${source} at ${target}`;
   if (source.endsWith(".sock")) {
     return {

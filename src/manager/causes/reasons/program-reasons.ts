@@ -5,7 +5,7 @@ import { isOnHostNetwork } from "../../../shared/cluster/networks/predefined-net
 import { architectureOf } from "../../../shared/cluster/nodes/architecture.ts";
 import { advice, update } from "../commands.ts";
 import { nodeOf } from "../subject.ts";
-import { payloadFiles } from "./file-reasons.ts";
+import { DEPLOY, isOfProject, payloadFiles } from "./file-reasons.ts";
 import { captured, type Evidence, type Reason, remark } from "./reason.ts";
 
 /** The file exists, or the Engine would not have started the container. So its interpreter is missing. */
@@ -61,10 +61,8 @@ function lineEndings(evidence: Evidence): Reason | undefined {
   const config = namedConfigs(evidence).find(({ text }) => /^#!.*\r\n/.test(text));
   const problem = "the script has Windows line endings (CRLF)";
   if (config !== undefined) {
-    return {
-      problem,
-      fix: `Convert its file with dos2unix, and run ${command("weft", "config", "set", config.source, "FILE")}.`,
-    };
+    const send = isOfProject(evidence, config) ? DEPLOY : setCommand(config);
+    return { problem, fix: `Convert its file with dos2unix, and run ${send}.` };
   }
   const fix = "Convert the script with dos2unix. If it is a part of the image, build that again.";
   if (says(CARRIAGE_RETURN)) return { problem, fix };
@@ -81,18 +79,23 @@ function configInLog(evidence: Evidence): Reason | undefined {
   if (config === undefined) return undefined;
   const { path, source } = config;
   return remark(
-    `${path} in the log is the config ${source}, which ${command("weft", "config", "set", source, "FILE")} replaces`,
+    isOfProject(evidence, config)
+      ? `${path} in the log is a file of the project, which ${DEPLOY} sends again`
+      : `${path} in the log is the config ${source}, which ${setCommand(config)} replaces`,
   );
+}
+
+function setCommand({ source }: { readonly source: string }): string {
+  return command("weft", "config", "set", source, "FILE");
 }
 
 /** The configs whose paths are in the log. */
 function namedConfigs({ snapshot, task, lines }: Evidence) {
   return payloadFiles(task.spec.containerSpec)
     .filter(({ kind, path }) => kind === "config" && lines.some((line) => line.includes(path)))
-    .map(({ id, source, path }) => ({
-      path,
-      source,
-      text: Buffer.from(snapshot.get("config", id)?.spec.data ?? "", "base64").toString(),
+    .map((file) => ({
+      ...file,
+      text: Buffer.from(snapshot.get("config", file.id)?.spec.data ?? "", "base64").toString(),
     }));
 }
 

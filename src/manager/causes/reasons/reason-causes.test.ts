@@ -5,6 +5,7 @@ import type { ConfigID, NetworkID } from "../../../base/ids.ts";
 import type { ContainerSpec, Service, TaskFindings } from "../../../shared/cluster/objects.ts";
 import { packSource } from "../../../shared/cluster/tasks/packs.ts";
 import {
+  makeConfig,
   makeNetwork,
   makeNode,
   makePort,
@@ -15,6 +16,8 @@ import { createMemoryStore } from "../../store/testing/memory-store.ts";
 import { diagnoser } from "../diagnosis.ts";
 
 type Case = Partial<ContainerSpec> & { readonly findings?: TaskFindings; readonly log?: string };
+
+const STACK = { "com.docker.stack.namespace": "shop" };
 
 function service(name: string, target: string, containerSpec: ContainerSpec): Service {
   return makeService({ id: name, name, task: { containerSpec, networks: [{ target }] } });
@@ -40,6 +43,7 @@ async function diagnosisOf({ findings = {}, log, ...settings }: Case, labels = {
     tx.put("service", { ...service("db", "front", { image: "postgres:16" }), endpoint });
     tx.put("service", service("cache", "back", { image: "redis" }));
     tx.put("service", web);
+    tx.put("config", { ...makeConfig("own"), spec: { name: "own", labels: STACK, data: "" } });
     tx.put("task", makeTask({ serviceID: "db", nodeID: "n1" }));
     const status = { findings: log ? { logLines: [log] } : findings };
     tx.put(
@@ -156,6 +160,27 @@ it("a config whose path is in the log is named", async () => {
   const configs = [{ configID: "c1" as ConfigID, configName: "site", file }];
   const { remarks } = await diagnosisOf({ configs, log: "unknown directive in /etc/app.conf:3" });
   assert.match(remarks.join(), /is the config site, which 'weft config set site FILE'/);
+});
+
+it("a project's own file is repaired by a deploy, and an external config is not", async () => {
+  const file = { name: "/app/start", uid: "0", gid: "0", mode: 0o444 };
+  const config = (id: string) => ({
+    configs: [{ configID: id as ConfigID, configName: id, file }],
+  });
+  const pack = { mounts: [{ type: "bind", source: packSource("app"), target: "/app" }] } as const;
+  const adviceOf = async (files: Case, log: string) => {
+    const labels = { ...STACK, "com.docker.compose.service": "web" };
+    const { causes, remarks } = await diagnosisOf({ ...files, log }, labels);
+    return [...causes.map(({ fix }) => fix), ...remarks].join();
+  };
+  for (const [files, log] of [
+    [config("own"), "syntax error in /app/start:3"],
+    [config("own"), "exec: /app/start: Permission denied"],
+    [pack, "exec: /app/start: Permission denied"],
+    [pack, "cat: /app/key: Permission denied"],
+  ] as const)
+    assert.match(await adviceOf(files, log), /project.*'weft deploy'/, log);
+  assert.match(await adviceOf(config("other"), "error in /app/start:3"), /weft config set other/);
 });
 
 it("a working service has no cause", async () => {
