@@ -1,4 +1,5 @@
 /** Finds the values of running services that an unset variable would empty. Compose only warns of such a variable. */
+import { posix } from "node:path";
 import { type Json, listOf, recordOf, stringOf } from "../../base/data/decode.ts";
 import { InvalidParameterError } from "../../base/errors.ts";
 import { asVariable } from "../compose/escapes.ts";
@@ -16,6 +17,8 @@ export interface EmptiedInit {
   readonly readWith: (variables: Readonly<Record<string, string>>) => Promise<Json>;
   /** The spec that the service with this key has. */
   readonly storedOf: (key: string) => Json | undefined;
+  /** Resolves with the text of the cluster's config that has this ID. */
+  readonly contentOf: (id: string) => Promise<string>;
 }
 
 export async function refuseEmptiedValues(init: EmptiedInit): Promise<void> {
@@ -25,17 +28,24 @@ export async function refuseEmptiedValues(init: EmptiedInit): Promise<void> {
   const marks = new Map(unset.map((name, at) => [name, String(FIRST_MARK + at)]));
   const isNeeded = marks.size > 0 && running.length > 0;
   const marked = isNeeded ? await readWith(Object.fromEntries(marks)) : project;
-  const problems = running.flatMap((key) => {
+  const problemsOf = async (key: string) => {
     const serviceIn = ({ services }: Json) => recordOf(recordOf(services)[key]);
     const stored = storedOf(key) ?? {};
+    const textsIn = (from: Json) => [
+      ...textsOf(serviceIn(from)),
+      ...[...contentsIn(from, serviceIn(from))].flatMap(([path, text]) => linesOf(path, text)),
+    ];
+    const paths = isNeeded ? contentsIn(marked, serviceIn(marked)) : new Map();
+    const old = [...storedTextsOf(stored), ...(await storedLinesOf(stored, paths, init))];
     const names = [
-      ...interpolatedIn(textsOf(serviceIn(project)), textsOf(serviceIn(marked)), stored, marks),
+      ...interpolatedIn(textsIn(project), textsIn(marked), old, marks),
       ...passedOnIn(serviceIn(project), stored),
     ];
     return [...new Set(names)].map(
       (name) => `${name} is not set, which would empty a value of ${String(stored["Name"])}.`,
     );
-  });
+  };
+  const problems = (await Promise.all(running.map(problemsOf))).flat();
   if (problems.length === 0) return;
   const fix =
     "Set each in .env or in the shell. To empty it on purpose, set it to nothing, as in NAME=";
@@ -46,10 +56,10 @@ export async function refuseEmptiedValues(init: EmptiedInit): Promise<void> {
 function interpolatedIn(
   blank: readonly string[],
   marked: readonly string[],
-  stored: Json,
+  stored: readonly string[],
   marks: ReadonlyMap<string, string>,
 ): readonly string[] {
-  const lost = storedTextsOf(stored).filter((text) => !blank.includes(text));
+  const lost = stored.filter((text) => !blank.includes(text));
   const anyMark = new RegExp([...marks.values()].join("|"));
   return marked
     .filter((text) => !blank.includes(text))
@@ -90,6 +100,36 @@ function storedTextsOf(spec: Json): readonly string[] {
     ...listOf(Env).map((line) => `variable ${plain(line)}`),
     ...commonTexts(Command, Args, Labels, spec["Labels"]),
   ];
+}
+
+/** The service's configs that have `content`, by their paths in the container. */
+function contentsIn({ configs }: Json, service: Json): ReadonlyMap<string, string> {
+  const references = listOf(service["configs"]).map(recordOf);
+  return new Map(
+    references.flatMap(({ source, target = source }) => {
+      const content = stringOf(recordOf(recordOf(configs)[String(source)])["content"]);
+      return content === undefined ? [] : [[posix.resolve("/", String(target)), content] as const];
+    }),
+  );
+}
+
+/** The lines that the running service has at these paths. */
+async function storedLinesOf(
+  spec: Json,
+  paths: ReadonlyMap<string, string>,
+  { contentOf }: EmptiedInit,
+): Promise<readonly string[]> {
+  const lines = listOf(containerIn(spec)["Configs"]).map(async (reference) => {
+    const { File, ConfigID } = recordOf(reference);
+    const path = posix.resolve("/", stringOf(recordOf(File)["Name"]) ?? "");
+    return paths.has(path) ? linesOf(path, await contentOf(String(ConfigID))) : [];
+  });
+  return (await Promise.all(lines)).flat();
+}
+
+/** Each line is a value of its own, so that an edit of another line hides no loss. */
+function linesOf(path: string, content: string): readonly string[] {
+  return content.split("\n").map((line) => `config ${path} ${line}`);
 }
 
 function commonTexts(entrypoint: unknown, command: unknown, ...labels: readonly unknown[]) {

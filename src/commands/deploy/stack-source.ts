@@ -103,6 +103,10 @@ async function readComposeProject(init: SourceInit & Pick<FilesInit, "compose">)
   await refuseEmptiedValues({
     ...converted,
     storedOf: (key) => stored.find(({ Name }) => Name === nameOf(key)),
+    contentOf: async (id) => {
+      const { Data } = recordOf(recordOf(await init.ask(`/configs/${id}`))["Spec"]);
+      return Buffer.from(stringOf(Data) ?? "", "base64").toString();
+    },
     readWith: async (variables) => {
       const environment = { ...compose.environment, ...variables };
       return (await readProject(compose, options, input, { environment, isLenient: true })).project;
