@@ -14,6 +14,7 @@ import {
 import { type Conversion, convertProject, payloadVariables } from "./convert.ts";
 import { withFileModes } from "./file-modes.ts";
 import { createdPathsOf, hostMountsOf, ownMountsOf, withExplicitCreation } from "./own-mounts.ts";
+import { refusePointerPayloads } from "./own-paths.ts";
 import { PathProbe } from "./path-probe.ts";
 import type { OwnMount } from "./path-roles.ts";
 import { type OwnPath, withProjectFiles } from "./project-files.ts";
@@ -65,6 +66,7 @@ export async function convertFiles(init: FilesInit): Promise<ConvertedFiles> {
   const byDefault = hasBinds && (await createsPathsByDefault(compose, options));
   const explicit = withFileModes(withExplicitCreation(printed, byDefault));
   const used = withUsedSecrets(explicit, await declaredSecrets(printed, init), stackName);
+  await refusePointerPayloads(used);
   const directory = options["content-dir"] && resolve(options["content-dir"]);
   const local = init.isRemote ? await findLocalFiles(used, init) : { project: used, mounts: [] };
   const own = await withProjectFiles(local.project, local.mounts, {

@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { it } from "node:test";
 import { refuseIncompleteContexts } from "../deploy/build-contexts.ts";
 import { remotesOf, trackedIn } from "./git-files.ts";
+import { refusePointerPayloads } from "./own-paths.ts";
 
 const SUBMODULE = `mkdir -p site/theme; git update-index --add --cacheinfo 160000,${"1".repeat(40)},site/theme`;
 
@@ -36,6 +37,18 @@ it("a build gets no absent submodule and no pointer of LFS, unless it ignores th
   await assert.rejects(check(), /logo\.png is only a pointer of Git LFS/);
   clone.sh("echo '**/*.png' >> .dockerignore");
   await check();
+});
+
+it("a pointer of LFS becomes no config and no secret", async () => {
+  using clone = repository(
+    "printf 'version https://git-lfs.github.com/spec/v1\\noid sha256:1\\n' > pointer; echo 1 > plain",
+  );
+  for (const list of ["configs", "secrets"]) {
+    const check = (name: string) =>
+      refusePointerPayloads({ [list]: { a: { file: join(clone.path, name) }, b: {} } });
+    await assert.rejects(check("pointer"), /pointer is only a pointer of Git LFS/);
+    await check("plain");
+  }
 });
 
 it("each address of a repository gives one name, without its password", async () => {

@@ -1,7 +1,8 @@
 /** Reads the paths of the user's own machine that a project mounts. */
 import { existsSync, type Stats } from "node:fs";
 import { lstat, readdir, readFile, readlink, realpath, stat } from "node:fs/promises";
-import { basename, dirname, join, posix } from "node:path";
+import { basename, dirname, join, posix, relative } from "node:path";
+import { type Json, recordOf, stringOf } from "../../base/data/decode.ts";
 import { fileFailure } from "../../base/disk/files.ts";
 import { InvalidParameterError } from "../../base/errors.ts";
 import { PACK_BYTES_MAX, type PackEntry } from "../../shared/cluster/tasks/packs.ts";
@@ -48,6 +49,19 @@ export async function isLFSPointer(path: string): Promise<boolean> {
   const stats = await stat(path).catch(() => undefined);
   if (!stats?.isFile() || stats.size >= LFS_POINTER_BYTES_MAX) return false;
   return LFS_POINTER.test(await readFile(path, "latin1"));
+}
+
+/** `name`: the path in the message. */
+async function refuseLFSPointer(path: string, name: string): Promise<void> {
+  if (await isLFSPointer(path))
+    throw new InvalidParameterError(`${name} is only a pointer of Git LFS. Run 'git lfs pull'`);
+}
+
+/** Docker's CLI reads the files of configs and secrets, so no `TreeReader` sees them. */
+export async function refusePointerPayloads({ configs, secrets }: Json): Promise<void> {
+  const payloads = [configs, secrets].flatMap((each) => Object.values(recordOf(each)));
+  for (const path of payloads.flatMap((each) => stringOf(recordOf(each)["file"]) ?? []))
+    await refuseLFSPointer(path, relative(".", path));
 }
 
 export interface TreeInit {
@@ -118,8 +132,7 @@ export class TreeReader {
       throw new InvalidParameterError(
         `${shown} is no regular file, so the nodes cannot get it. Remove it`,
       );
-    if (await isLFSPointer(onDisk))
-      throw new InvalidParameterError(`${shown} is only a pointer of Git LFS. Run 'git lfs pull'`);
+    await refuseLFSPointer(onDisk, shown);
     return { kind: "file", path, mode, data: await readFile(onDisk) };
   }
 }
