@@ -65,6 +65,16 @@ function contentOf(stack: ReleasedStack, kind: PayloadKind): readonly string[] {
   return [snapshot.get(kind, id ?? ""), current].map((payload) => atob(payload?.spec.data ?? ""));
 }
 
+it("the plan refuses a mount that every Engine would reject", async () => {
+  await using stack = await ReleasedStack.start();
+  const commit = (mount: object) =>
+    stack.commit([body("db", "v1", { container: { Mounts: [{ Type: "volume", ...mount }] } })]);
+  await assert.rejects(commit({ Source: "v", Target: "/data" }), /volume v needs a name of/);
+  await assert.rejects(commit({ Target: "v:/data" }), /volume v needs a name of/);
+  await assert.rejects(commit({ Source: "rows", Target: "data" }), /data is no absolute path/);
+  await commit({ Source: "v", Target: "/data", VolumeOptions: { DriverConfig: { Name: "nas" } } });
+});
+
 it("a release gets no verdict while a restore keeps its service without tasks", async () => {
   await using stack = await ReleasedStack.start();
   await stack.deploy([db("db:1")]);

@@ -21,7 +21,12 @@ import { servicesOfStack } from "./running-release.ts";
 import { runsAtWrite } from "./single-runs.ts";
 import { writeNetwork } from "./stack-networks.ts";
 import type { DeployRequest } from "./stack-request.ts";
-import { otherFilesRefusals, refuseOtherMode, sharedMountRefusals } from "./stack-rules.ts";
+import {
+  otherFilesRefusals,
+  refuseInvalidMounts,
+  refuseOtherMode,
+  sharedMountRefusals,
+} from "./stack-rules.ts";
 import {
   byName,
   hasChanges,
@@ -135,6 +140,7 @@ function writeService(
 ): WrittenService {
   const { name: Name } = spec;
   if (stackOf(spec) !== stack) throw new InvalidParameterError(`it lacks the label of ${stack}`);
+  refuseInvalidMounts(spec);
   const image = images.get(Name);
   const foundImage = typeof image === "object" ? image : undefined;
   const login = defined({

@@ -97,3 +97,18 @@ export function refuseOtherMode(stored: ServiceSpec, spec: ServiceSpec): void {
     `it is ${has}, and cannot become ${gets}. To change the mode, first run ${command("docker", "service", "rm", spec.name)}`,
   );
 }
+
+/** Every Engine would reject the task for such a mount. Compose reads `v:/data` as a path on a drive of Windows. */
+export function refuseInvalidMounts({ taskTemplate }: ServiceSpec): void {
+  for (const { type, source = "", target, volumeOptions } of taskTemplate.containerSpec.mounts ??
+    []) {
+    const isLocal = type === "volume" && (volumeOptions?.driverConfig?.name ?? "local") === "local";
+    const letter = /^([a-z]):/i.exec(target)?.[1] ?? (isLocal && source.length === 1 && source);
+    if (letter)
+      throw new InvalidParameterError(
+        `the volume ${letter} needs a name of at least two characters`,
+      );
+    if (!/^(?:\/|\{\{)/.test(target))
+      throw new InvalidParameterError(`the mount's target ${target} is no absolute path`);
+  }
+}
