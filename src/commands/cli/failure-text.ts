@@ -3,7 +3,7 @@ import { plainText } from "../../base/text/plain-text.ts";
 import { command } from "../../base/text/shell-command.ts";
 import type { WhyAnswer, WhyService } from "../../daemon/api/weft/reports/why-answer.ts";
 import type { FailureAnswer, ReleaseAnswer } from "../../daemon/api/weft/stacks/stack-answers.ts";
-import { aligned, stayText } from "../deploy/deploy-text.ts";
+import { aligned, firstSentence, stayText } from "../deploy/deploy-text.ts";
 import { describeCause, describeNamed } from "./reports/why-text.ts";
 
 /** The stack after its failed release. */
@@ -19,7 +19,7 @@ export function failureReport(
   after: Aftermath | undefined,
 ): readonly string[] {
   const { Number: number, Reason, Failure } = release;
-  const error = Failure?.Error === undefined ? "" : ` (${Failure.Error})`;
+  const error = Failure?.Error === undefined ? "" : ` (${firstSentence(Failure.Error)})`;
   const verdict = plainText(`Release ${number} has failed: ${Reason}${error}.`);
   if (Failure === undefined) return [verdict];
   // The other services would only repeat that they were rolled back.

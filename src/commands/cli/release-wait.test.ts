@@ -4,6 +4,7 @@ import { UnavailableError } from "../../base/errors.ts";
 import type { WhyService } from "../../daemon/api/weft/reports/why-answer.ts";
 import type { ReleaseAnswer } from "../../daemon/api/weft/stacks/stack-answers.ts";
 import type { PlannedService } from "../../manager/releases/plan-answer.ts";
+import { progressLines } from "../deploy/deploy-text.ts";
 import { awaitRelease } from "./release-wait.ts";
 
 type Second =
@@ -117,6 +118,17 @@ it("the wait calls a failed job failed after the undo too", async () => {
   const services = [service("done", { Name: "shop_job" }), service("done")];
   const { watched } = await wait([[[release(2, "failed", { Failure }), GOOD], services]]);
   assert.deepEqual(watched, ["  shop_job  failed: ", "  shop_web  done: "]);
+});
+
+it("a task's error is printed whole only once", async () => {
+  const Problem = "it cannot start: a conflict. Move the file";
+  const Causes = [{ ...CRASH, Problem }];
+  const Failure = { Service: "shop_web", Error: Problem, IsUndone: true, Stayed: [], Causes };
+  const undone = service("failed", { Causes: [{ ...CRASH, Kind: "rolled-back", Problem }] });
+  const { text } = await wait([[[release(2, "failed", { Failure }), GOOD], [undone]]]);
+  const progress = progressLines([service("pending", { Causes }), undone]).join("\n");
+  assert.equal(`${progress}${text}`.match(/Move the file/g)?.length, 1);
+  assert.equal(progress.match(/a conflict/g)?.length, 1);
 });
 
 it("the report does not say that the services are back while one still fails", async () => {

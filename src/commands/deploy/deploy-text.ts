@@ -82,14 +82,24 @@ export function progressLines(services: readonly WhyService[], failed?: string):
   return aligned(
     services.map(({ Name, Summary, Causes: [cause], Waits = [], Rollback, Deploy }) => {
       const output = cause?.Kind === "unhealthy" ? (cause.Output?.Lines ?? []) : [];
-      const problem = cause === undefined ? [] : [[cause.Problem, ...output].join(": ")];
       // An undo repeats no job, so the failed one has nothing left to do.
       const own = Name === failed && Rollback === undefined ? "failed" : Deploy;
-      const result = cause?.Kind === "rolled-back" ? "undone" : own;
+      // The report on the release follows, and has the reason.
+      const isUndone = cause?.Kind === "rolled-back";
+      const problem =
+        cause === undefined || isUndone
+          ? []
+          : [[firstSentence(cause.Problem), ...output].join(": ")];
+      const result = isUndone ? "undone" : own;
       const state = Deploy === "pending" ? "waiting" : result;
       return [Name, `${state}: ${[Summary, ...problem, ...Waits].join("; ")}`];
     }),
   );
+}
+
+/** An error may go on with its way out. Only the final report prints that. */
+export function firstSentence(problem: string): string {
+  return problem.split(/\. (?=[A-Z])/, 1)[0] ?? "";
 }
 
 export function aligned(

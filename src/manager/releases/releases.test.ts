@@ -168,6 +168,14 @@ describe("a failed release", () => {
     assert.ok(stack.cluster.store.view().get("task", Failure?.TaskID ?? ""), "its logs are gone");
   });
 
+  it("points to no log of a task that has never started", async () => {
+    await using stack = await ReleasedStack.start();
+    stack.cluster.fates.set("refused", "rejected");
+    await stack.deploy([web("v1")]);
+    const { Result, Failure } = await stack.deploy([web("refused")]);
+    assert.deepEqual([Result, Failure?.TaskID], ["failed", undefined]);
+  });
+
   for (const [way, last] of [
     ["an undo", "crash"],
     ["a rollback", "v2"],

@@ -1,6 +1,6 @@
 /** Decides whether a release's version of one service works, or has failed. Pure. */
 
-import { defined } from "../../base/data/defined.ts";
+import { defined, present } from "../../base/data/defined.ts";
 import { isJob, type Service, type Task } from "../../shared/cluster/objects.ts";
 import { canaryWaitOf } from "../../shared/cluster/services/canary.ts";
 import { configOf } from "../../shared/cluster/services/update-config.ts";
@@ -60,7 +60,8 @@ export function failureIn(trial: Trial, service: Service, pauses: boolean): Fail
   const last = failed.at(-1);
   if (last === undefined) return { service: service.spec.name, reason };
   if (failed.length === 1 && awaitsOutput(last, trial.nowMs)) return undefined;
-  const task = { id: last.id, error: failureOf(last).problem };
+  const { kind, problem } = failureOf(last);
+  const task = { id: last.id, error: problem, ...present({ hasNoLog: kind === "cannot-start" }) };
   return { service: service.spec.name, reason, task, causes: causesOf(trial, service, failed) };
 }
 

@@ -96,8 +96,8 @@ export interface Failure {
   readonly service: string;
   /** The reason, as "it has failed 3 times in a row". */
   readonly reason: string;
-  /** The task that has failed last. */
-  readonly task?: { readonly id: string; readonly error: string };
+  /** The task that has failed last. `hasNoLog`: its program has never started. */
+  readonly task?: { readonly id: string; readonly error: string; readonly hasNoLog?: true };
   /** The problems that `weft why` had for that task. The undo may remove the task with its log. */
   readonly causes?: readonly KeptCause[];
 }

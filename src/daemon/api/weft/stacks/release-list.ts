@@ -54,7 +54,7 @@ function endOf({ state }: Release, releases: readonly Release[]): Partial<Releas
       }));
       const Failure = {
         Service: service,
-        ...defined({ TaskID: task?.id, Error: task?.error, Causes }),
+        ...defined({ TaskID: task?.hasNoLog ? undefined : task?.id, Error: task?.error, Causes }),
         IsUndone: state.isUndone,
         Stayed: state.stayed.map((stay) => ({
           Service: stay.service,

@@ -77,6 +77,7 @@ export interface ReleaseAnswer {
 
 export interface FailureAnswer {
   readonly Service: string;
+  /** The task whose log shows the failure. Absent if no program has started. */
   readonly TaskID?: string;
   readonly Error?: string;
   readonly IsUndone: boolean;
