@@ -16,6 +16,7 @@ import { FakeClock } from "../base/testing/fake-clock.ts";
 import { diagnoser } from "../manager/causes/diagnosis.ts";
 import { ImageBroker } from "../manager/dispatcher/images/image-broker.ts";
 import type { ImageSession } from "../manager/dispatcher/images/image-providers.ts";
+import { privateImagesIn } from "../manager/store/records/private-images.ts";
 import { deleteRelease, putRelease, type Release } from "../manager/store/records/releases.ts";
 import { createMemoryStore } from "../manager/store/testing/memory-store.ts";
 import { ImageArchives } from "../node/agent/images/image-archives.ts";
@@ -50,7 +51,10 @@ async function cluster(t: TestContext, ...holders: readonly string[]) {
     log,
     sessions,
     nodeID: "n1",
-    source: { read: async (request) => await nodes.get("n1")?.read(request) },
+    source: {
+      read: async (request) => await nodes.get("n1")?.read(request),
+      pinIfPrivate: async (...image) => await nodes.get("n1")?.pinIfPrivate(...image),
+    },
   });
   const service = makeService({ task: SPEC });
   const nodes = new Map<string, NodeImages>();
@@ -606,4 +610,125 @@ test("an image is not called lost while a node has yet to answer", async (t) => 
   assert.deepEqual(problems(), []);
   await store.update((tx) => tx.delete("node", "n3"));
   await settle(() => problems().length === 1);
+});
+
+const PRIVATE = `registry.lan/app@sha256:${"c".repeat(64)}`;
+
+/** The service has an image with a digest, and the login "token". The registry accepts `valid`. Without it, the image is public. */
+async function withRegistry(t: TestContext, valid: string | undefined) {
+  const parts = await cluster(t);
+  const { n1, n2, n3, n4, store, broker, nodes, until, passLeaderTime } = parts;
+  const stores = { n1, n2, n3, n4 };
+  const accept = (login: string) => {
+    for (const each of Object.values(stores)) each.registry.set(PRIVATE, { image: OTHER, login });
+  };
+  if (valid !== undefined) accept(valid);
+  const spec = { containerSpec: { image: PRIVATE.replace("@", ":1@") } };
+  const service = { ...parts.service, spec: makeService({ task: spec }).spec };
+  async function logIn(registryAuth: string): Promise<void> {
+    await store.update((tx) => tx.put("service", { ...service, registryAuth }));
+    broker.providers.markDirty();
+    await passLeaderTime(100);
+  }
+  /** Resolves with the image of a new task's container. The node claims a login, also if the service has none. */
+  async function start(
+    nodeID: keyof typeof stores,
+    { machine = "x86_64", serviceID = service.id } = {},
+  ) {
+    const task = makeTask({ serviceID, nodeID, spec });
+    await store.update((tx) => tx.put("task", task));
+    const ensureImage = (_name: string, init: EnsureImageInit = {}) =>
+      stores[nodeID].pull(PRIVATE, init);
+    const image = new TaskImage(
+      { engine: { ensureImage }, images: nodes.get(nodeID) ?? assert.fail(), log },
+      { onPullFailed: () => assert.fail(), onCopy: () => {} },
+    );
+    let isOver = false;
+    const provided = image
+      .provide({ task, registryAuth: "token" }, machine, t.signal)
+      .finally(() => (isOver = true));
+    return (await Promise.all([provided, until(() => isOver)]))[0];
+  }
+  await logIn("token");
+  return { ...parts, accept, logIn, start, pins: () => privateImagesIn(store.view()) };
+}
+
+test("after the end of its login, a task gets its image from the cluster, also after a prune and a node's loss", async (t) => {
+  for (const [lost, next] of [
+    ["n2", "n3"],
+    ["n1", "n4"],
+  ] as const) {
+    const { n1, n2, start, accept, settle, archivers, directories, sessions, store, broker } =
+      await withRegistry(t, "token");
+    assert.match(await start("n2"), /^registry\.lan\/app:1@/);
+    await settle(() => archivers() === "n1 n2");
+    accept("another token");
+    for (const each of [n1, n2]) each.prune();
+    // The leader's role stays with n1, as if another manager had taken it.
+    rmSync(join(directories.get(lost) ?? "", `${OTHER.id.slice(7)}.json`));
+    sessions.delete(lost);
+    await store.update((tx) => tx.delete("node", lost));
+    broker.sessionClosed(lost);
+    await settle(() => broker.providers.archivers(OTHER.id).length > 0);
+    assert.equal(await start(next), OTHER.id);
+  }
+});
+
+test("a private image reaches no worker without a task that has a login", async (t) => {
+  const { n2, n3, n4, start, accept, settle, archivers, store, passLeaderTime } =
+    await withRegistry(t, "token");
+  await settle(() => archivers() === "n1");
+  for (let minutes = 0; minutes < 10; minutes++) await passLeaderTime(60_000);
+  accept("another token");
+  const other = makeService({ name: "other" });
+  await store.update((tx) => tx.put("service", other));
+  await assert.rejects(
+    start("n2", { serviceID: other.id }),
+    /No access to image.*no task with that image/,
+  );
+  await assert.rejects(start("n3", { machine: "aarch64" }), {
+    message: `No access to image: ${PRIVATE}`,
+  });
+  assert.deepEqual([n2.all.size, n3.all.size, n4.all.size], [0, 0, 0]);
+});
+
+test("a worker cannot give a private image other content", async (t) => {
+  const { n1, n2, start, accept, settle, broker } = await withRegistry(t, "token");
+  n1.export = () => Promise.reject(new Error("input/output error"));
+  n2.configOf = () => Readable.from([Buffer.from(`<${IMAGE.id}>`)]);
+  await start("n2");
+  await settle(() => broker.providers.of(OTHER.id).length === 2);
+  accept("another token");
+  await assert.rejects(start("n3"), /No access to image/);
+});
+
+test("a public image is looked up once, and gets no pull and no archive", async (t) => {
+  const { n1, logIn, pins, passLeaderTime, archivers } = await withRegistry(t, undefined);
+  const lookups = t.mock.method(n1, "needsLogin");
+  await logIn("token");
+  await passLeaderTime(60_000);
+  assert.deepEqual([lookups.mock.callCount(), pins(), n1.all.size, archivers()], [0, [], 0, ""]);
+});
+
+test("a refused login is tried less and less often, and a new one at once", async (t) => {
+  const { n1, logIn, pins, passLeaderTime, until } = await withRegistry(t, "new token");
+  const pulls = t.mock.method(n1, "pull");
+  for (let minutes = 0; minutes < 60; minutes++) {
+    await passLeaderTime(60_000);
+    await setImmediate();
+  }
+  assert.ok(pulls.mock.callCount() > 0 && pulls.mock.callCount() < 10);
+  await logIn("new token");
+  await until(() => pins().length === 1);
+});
+
+test("a private image's pin, archive and pull go with its service", async (t) => {
+  const { n1, settle, archivers, store, service, broker, pins, filesOf } = await withRegistry(
+    t,
+    "token",
+  );
+  await settle(() => archivers() === "n1");
+  await store.update((tx) => tx.delete("service", service.id));
+  broker.providers.markDirty();
+  await settle(() => pins().length + filesOf("n1").length + n1.all.size === 0);
 });

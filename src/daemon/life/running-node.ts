@@ -1,6 +1,7 @@
 /** The components of a node from its start as a member of a cluster until it stops. */
 
 import type { TLSSocket } from "node:tls";
+import { UnavailableError } from "../../base/errors.ts";
 import { stopAll } from "../../base/lifecycle.ts";
 import type { DriverStore } from "../../manager/store/driver-store.ts";
 import type { StoreKeys } from "../../manager/store/store-keys.ts";
@@ -144,6 +145,10 @@ export class RunningNode {
     const { ManagerRole } = await import("../manager/manager-role.ts");
     const imageSource: ImageSource = {
       read: async (request) => await running?.member.images.read(request),
+      pinIfPrivate: async (...image) => {
+        if (running === undefined) throw new UnavailableError("the node is starting");
+        return await running.member.images.pinIfPrivate(...image);
+      },
     };
     const manager: ManagerRole = new ManagerRole(
       { ...components, imageSource },

@@ -25,7 +25,7 @@ export function fakeHostParts() {
     meters: new Meters(),
     plugins: NO_PLUGINS,
     imageStore: new FakeImages(),
-    imageSource: { read: async () => undefined },
+    imageSource: { read: async () => undefined, pinIfPrivate: async () => undefined },
     openProxy: () => new FakeProxy(),
     probes: quietProbes(),
     openFlows: () => NO_HANDOVER,

@@ -109,7 +109,7 @@ export interface AgentComponents {
   /** Docker's plugins of this host. */
   readonly plugins: Plugins;
   /** Copies images from other nodes. */
-  readonly images: Pick<NodeImages, "provide" | "has" | "notePull">;
+  readonly images: Pick<NodeImages, "provide" | "has" | "notePull" | "pinOf">;
 }
 
 export interface AgentInit {

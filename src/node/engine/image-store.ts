@@ -1,10 +1,15 @@
 /** The Engine's images, for copies between nodes. */
 import type { PinnedImage } from "../../shared/cluster/objects.ts";
+import type { EnsureImageInit } from "./engine.ts";
 import type { BlobStore, ImageParts } from "./image-parts.ts";
 
 export interface ImageStore {
   /** The image with this name. Undefined if the Engine lacks it. */
   named(name: string): Promise<PinnedImage | undefined>;
+  /** Whether the image's registry refuses a client without a login. Rejects if the registry does not answer. */
+  needsLogin(name: string, signal: AbortSignal): Promise<boolean>;
+  /** As the Engine's `ensureImage`. */
+  pull(name: string, init: EnsureImageInit): Promise<void>;
   /** The Engine's own ID of an image of the cluster. Undefined if it lacks the image. */
   find(imageID: string): Promise<string | undefined>;
   /** The size of all the image's layers. Undefined if the Engine lacks the image. */

@@ -33,11 +33,15 @@ export interface ImageRequest {
 export interface ImageSource {
   /** Undefined if the source lacks the image. */
   read(request: ImageRequest): Promise<ImageArchive | undefined>;
+  /** Pulls an image with a digest, if its registry demands the login. Undefined for a public image. */
+  pinIfPrivate(name: string, login: string, signal: AbortSignal): Promise<PinnedImage | undefined>;
 }
 
 export interface KeptImage extends PinnedImage {
   /** The node writes an archive of the image, and fetches the image first if it lacks it. */
   readonly isRequired: boolean;
+  /** For an image of a private registry: the keys of its names (image-keys.ts). */
+  readonly nameKeys: string[];
 }
 
 export interface ImageReport {

@@ -4,6 +4,7 @@ import { existsSync, mkdirSync, readdirSync, statSync, writeFileSync } from "nod
 import { after, before, describe, it } from "node:test";
 import type { Host } from "../../../src/lab/host.ts";
 import { Lab } from "../../../src/lab/lab.ts";
+import { REGISTRY } from "../../../src/lab/registry.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
 import { receivedBytes } from "../../support/received-bytes.ts";
@@ -86,7 +87,13 @@ describe("images without a registry", { skip: (await labUnavailable()) ?? false 
   }
 
   before(async () => {
-    swarm = new Swarm(await Lab.create({ clients: 0, images: ["busybox"], engines: "mixed" }));
+    const registry = {
+      images: ["nginx"],
+      credentials: { username: "ada", password: "token" },
+    } as const;
+    swarm = new Swarm(
+      await Lab.create({ clients: 0, images: ["busybox"], engines: "mixed", registry }),
+    );
     [builder, worker] = [swarm.host(3), swarm.host(2)];
     assert.match(await worker.engineOk(["info"]), /io\.containerd\.snapshotter/);
     await Promise.all(swarm.hosts.map((host) => host.startDaemon()));
@@ -104,6 +111,27 @@ describe("images without a registry", { skip: (await labUnavailable()) ?? false 
     await sh(builder, EXAMPLE);
     await runs("app", "one", "n1 n2 n3");
     await archived(await idOf(builder, "app"));
+  });
+
+  it("after the end of its login, a task gets a private image from the cluster", async () => {
+    const withLogin = (password: string, command: string) => {
+      const auths = { [REGISTRY]: { auth: btoa(`ada:${password}`) } };
+      writeFileSync(builder.path("/tmp/config.json"), JSON.stringify({ auths }));
+      return sh(builder, `docker --config /tmp service ${command}`);
+    };
+    const flags = "--detach --with-registry-auth";
+    await withLogin(
+      "token",
+      `create ${flags} --name=private --constraint=node.hostname==n3 ${REGISTRY}/nginx`,
+    );
+    const [{ containerID } = assert.fail()] = await swarm.converged("private", WAIT_MS);
+    await archived(await builder.engineOk(["inspect", "-f", "{{.Image}}", containerID]));
+    const move = "--constraint-rm=node.hostname==n3 --constraint-add=node.hostname==n2";
+    await withLogin("ended", `update ${flags} ${move} private`);
+    const hasMoved = async () => (await swarm.running("private"))[0]?.host === worker;
+    await until(hasMoved, { what: "the task on n2", timeoutMs: WAIT_MS });
+    assert.equal(await swarm.docker("service", "ps", "--format={{.Error}}", "private"), "");
+    await swarm.remove("private");
   });
 
   it("only naming the image updates it, and a rollback survives a prune", async () => {

@@ -207,8 +207,8 @@ describe("the releases of an app", { skip }, () => {
     "a rollback needs neither the project nor a build, also after a prune of every node",
     async () => {
       const isKept = (name: string) => name.endsWith(".json");
-      // The builds of the good releases 1, 2 and 6, and the database's image, on two nodes each.
-      await until(() => archives().filter(isKept).length >= 8, { what: "the archives", ...WAIT });
+      // The builds of the good releases 1, 2 and 6, the database's image and the private one, on two nodes each.
+      await until(() => archives().filter(isKept).length >= 10, { what: "the archives", ...WAIT });
       for (const host of swarm.hosts) await host.engineOk(["system", "prune", "-af"], WAIT);
       const migrations = await sql("SELECT count(*) FROM migrations");
       await underRequests(async () => {

@@ -8,11 +8,15 @@ import type { Logger } from "../../../base/logger.ts";
 import { isDownOrSuspected } from "../../../shared/cluster/nodes/node-state.ts";
 import type { ImageProblem, PinnedImage } from "../../../shared/cluster/objects.ts";
 import type { HeldImages } from "../../../shared/protocol/gen/weft_pb.ts";
+import { keyOf } from "../../../shared/protocol/image-keys.ts";
+import type { ImageSource } from "../../../shared/protocol/image-transfer.ts";
+import { privateNamesOf } from "../../store/records/private-images.ts";
 import type { Store } from "../../store/store.ts";
 import type { NodeSession } from "../node-session.ts";
 import { type ArchivePlan, pinnedImages, planArchives, type ReportedImages } from "./copy-plan.ts";
 import { storeImageProblems } from "./image-problems.ts";
 import { imageUses } from "./image-uses.ts";
+import { PrivatePins } from "./private-pins.ts";
 
 /** Changes within this time share one list. */
 const LIST_MS = 50;
@@ -28,6 +32,7 @@ export interface ImageProvidersComponents {
   readonly clock: Clock;
   readonly log: Logger;
   readonly sessions: ReadonlyMap<string, ImageSession>;
+  readonly source: ImageSource;
   readonly isBeingCopied: (imageID: string) => boolean;
 }
 
@@ -40,6 +45,7 @@ interface Inventory extends ReportedImages {
 
 export class ImageProviders {
   readonly #components: ImageProvidersComponents;
+  readonly #privatePins: PrivatePins;
   readonly #inventories = new WeakMap<ImageSession, Inventory>();
   readonly #timers = new Map<string, Timer>();
   #images: ReadonlyMap<string, PinnedImage> = new Map();
@@ -51,6 +57,7 @@ export class ImageProviders {
 
   constructor(components: ImageProvidersComponents) {
     this.#components = components;
+    this.#privatePins = new PrivatePins({ ...components, onChange: () => this.markDirty() });
   }
 
   /** The uses of images or the set of sessions has changed. */
@@ -113,6 +120,7 @@ export class ImageProviders {
 
   stop(): void {
     this.#isStopped = true;
+    this.#privatePins.stop();
     for (const timer of this.#timers.values()) timer.cancel();
   }
 
@@ -124,12 +132,17 @@ export class ImageProviders {
     const usesText = JSON.stringify(uses);
     const isChanged = usesText !== this.#uses;
     this.#uses = usesText;
+    this.#privatePins.follow(uses.needed);
+    const named = [...this.#images.values()].map((image) => ({
+      ...image,
+      nameKeys: privateNamesOf(store.view(), image.id).map(keyOf),
+    }));
     for (const session of sessions.values()) {
-      const images = [...this.#images.values()].map((image) => ({
+      const images = named.map((image) => ({
         ...image,
         isRequired: this.isAskedToArchive(session.nodeID, image.id),
       }));
-      const list = images.map(({ id, isRequired }) => `${id}=${isRequired}`).join();
+      const list = images.map(({ id, isRequired, nameKeys }) => [id, isRequired, nameKeys]).join();
       const known = this.#inventories.get(session);
       if (known?.list === list && !isChanged && !isCheck) continue;
       const question = (known?.question ?? 0) + 1;

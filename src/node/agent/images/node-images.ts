@@ -1,11 +1,11 @@
 /** A node's part in images without a registry: it fetches them for tasks, keeps them, and sends them to other nodes. */
 import { once } from "node:events";
 import { pipeline } from "node:stream/promises";
-import { isTemporary } from "../../../base/errors.ts";
+import { isTemporary, UnavailableError } from "../../../base/errors.ts";
 import { Serial } from "../../../base/serial.ts";
 import type { ImageCopy, PinnedImage } from "../../../shared/cluster/objects.ts";
 import { withErrorTrailer } from "../../../shared/protocol/error-trailer.ts";
-import type { ImageUses } from "../../../shared/protocol/image-keys.ts";
+import { fixedNameOf, type ImageUses, keyOf } from "../../../shared/protocol/image-keys.ts";
 import {
   type ImageArchive,
   type ImageHandler,
@@ -39,6 +39,8 @@ export class NodeImages implements ImageHandler, ImageSource {
   /** By the image's ID. */
   readonly #fetches = new Map<string, Fetch>();
   readonly #turns = new Serial();
+  /** The leader's last list. */
+  #listed: readonly KeptImage[] | undefined;
   #leader: LeaderLink | undefined;
   #session = new AbortController();
 
@@ -80,6 +82,27 @@ export class NodeImages implements ImageHandler, ImageSource {
     return (await this.#components.store.named(name)) !== undefined;
   }
 
+  async pinIfPrivate(
+    name: string,
+    login: string,
+    signal: AbortSignal,
+  ): Promise<PinnedImage | undefined> {
+    const { store } = this.#components;
+    if (!(await store.needsLogin(name, signal))) return undefined;
+    const onAdded = () => this.#ofReleases.adopt(name);
+    await store.pull(name, { registryAuth: login, signal, onAdded });
+    return existing(await store.named(name));
+  }
+
+  /** The cluster's pin of a private image. Undefined if it has none. */
+  pinOf(image: string): PinnedImage | undefined {
+    const name = fixedNameOf(image);
+    if (name === undefined) return undefined;
+    if (this.#listed === undefined)
+      throw new UnavailableError("the image waits for a leading manager");
+    return this.#listed.find(({ nameKeys }) => nameKeys.includes(keyOf(name)));
+  }
+
   /** Resolves with the Engine's name for the image: `name` if that is the same image, and otherwise an ID. */
   async provide(name: string, image: PinnedImage, init: ImageFetchInit): Promise<string> {
     const { store } = this.#components;
@@ -92,6 +115,7 @@ export class NodeImages implements ImageHandler, ImageSource {
   }
 
   keep(images: readonly KeptImage[], report: (held: ImageReport) => void, uses?: ImageUses): void {
+    this.#listed = images;
     this.#kept.keep(images, report);
     this.#ofReleases.follow(uses);
   }

@@ -67,6 +67,12 @@ export class ReleaseImages {
     this.#loop.markDirty();
   }
 
+  /** The node has pulled an image only to pin it. So it may remove the image, also without a release. */
+  adopt(name: string): void {
+    this.#own.add(name);
+    this.#loop.markDirty();
+  }
+
   idle(): Promise<void> {
     return this.#loop.idle();
   }

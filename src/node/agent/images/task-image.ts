@@ -11,7 +11,7 @@ import type { NodeImages } from "./node-images.ts";
 
 export interface TaskImageComponents {
   readonly engine: Pick<Engine, "ensureImage">;
-  readonly images: Pick<NodeImages, "provide" | "has" | "notePull">;
+  readonly images: Pick<NodeImages, "provide" | "has" | "notePull" | "pinOf">;
   readonly log: Logger;
 }
 
@@ -47,10 +47,7 @@ export class TaskImage {
     const { images } = this.#components;
     const { pinnedImage, containerSpec } = assignment.task.spec;
     const name = containerSpec.image;
-    if (pinnedImage === undefined) {
-      await this.#ensure(assignment, signal, false);
-      return name;
-    }
+    if (pinnedImage === undefined) return await this.#pullOrCopy(assignment, machine, signal);
     // No registry knows an image by its ID, or has a build.
     if (this.#pull !== "failed" && name !== pinnedImage.id && !isBuildName(name))
       await this.#ensure(assignment, signal, true);
@@ -67,6 +64,33 @@ export class TaskImage {
       if (!(await images.has(name))) throw missing(name, messageOf(error));
       this.#failure = messageOf(error);
       return name;
+    }
+  }
+
+  /** The cluster has a copy of an image with a digest, if its registry needs a login. */
+  async #pullOrCopy(
+    assignment: TaskAssignment,
+    machine: string,
+    signal: AbortSignal,
+  ): Promise<string> {
+    const { images, log } = this.#components;
+    const { image } = assignment.task.spec.containerSpec;
+    try {
+      await this.#ensure(assignment, signal, false);
+      return image;
+    } catch (refusal) {
+      if (!(refusal instanceof NotFoundError) || assignment.registryAuth === undefined)
+        throw refusal;
+      const pin = images.pinOf(image);
+      if (pin?.architecture !== architectureOf(machine)) throw refusal;
+      log.info("the image cannot be pulled; the cluster's copy is used", {
+        image,
+        reason: refusal,
+      });
+      return await this.#copy(images, image, pin, signal).catch((error: unknown) => {
+        if (isTemporary(error) || signal.aborted) throw error;
+        throw new NotFoundError(`${refusal.message}; ${messageOf(error)}`, { cause: error });
+      });
     }
   }
 

@@ -42,6 +42,7 @@ export function fakeAgentParts() {
     images: {
       has: async () => false,
       notePull: () => {},
+      pinOf: () => undefined,
       provide: () => Promise.reject(new Error("no node has the image")),
     },
   } satisfies Partial<AgentComponents>;

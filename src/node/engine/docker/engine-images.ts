@@ -21,12 +21,14 @@ import {
   identityOf,
   isPinned,
 } from "../../../shared/protocol/image-identity.ts";
+import type { EnsureImageInit } from "../engine.ts";
 import { type BlobStore, blobOf, type ImageParts } from "../image-parts.ts";
 import type { ImageList, ImageStore } from "../image-store.ts";
 import { CompletedArchive } from "./completed-archive.ts";
 import type { EngineClient } from "./engine-client.ts";
 import { HeldLayers } from "./held-layers.ts";
 import { ImageExports } from "./image-exports.ts";
+import { ImagePulls } from "./image-pulls.ts";
 import { inspectImage } from "./inspect-image.ts";
 import { jsonLines } from "./json-lines.ts";
 import { TrackedImages } from "./tracked-images.ts";
@@ -46,6 +48,7 @@ type ImageNames = Pick<DockerImage, "Id" | "RepoTags" | "RepoDigests">;
 export class EngineImages implements ImageStore {
   readonly #client: EngineClient;
   readonly #exports: ImageExports;
+  readonly #pulls: ImagePulls;
   readonly #layers: HeldLayers;
   readonly #tracked: TrackedImages;
   /** This Engine's IDs by those of the cluster. They differ if the image comes from the other kind of store. */
@@ -54,6 +57,7 @@ export class EngineImages implements ImageStore {
   constructor(client: EngineClient, clock: Clock) {
     this.#client = client;
     this.#exports = new ImageExports(client);
+    this.#pulls = new ImagePulls(client, clock);
     this.#layers = new HeldLayers(client, this.#exports);
     this.#tracked = new TrackedImages(client, clock);
   }
@@ -61,6 +65,14 @@ export class EngineImages implements ImageStore {
   async named(name: string): Promise<PinnedImage | undefined> {
     const image = await inspectImage(this.#client, name);
     return image && identityOf(image);
+  }
+
+  needsLogin(name: string, signal: AbortSignal): Promise<boolean> {
+    return this.#pulls.needsLogin(name, signal);
+  }
+
+  pull(name: string, init: EnsureImageInit): Promise<void> {
+    return this.#pulls.ensure(name, init);
   }
 
   async find(imageID: string): Promise<string | undefined> {

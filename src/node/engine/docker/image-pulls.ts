@@ -70,6 +70,16 @@ export class ImagePulls {
     init.onAdded?.();
   }
 
+  async needsLogin(image: string, signal: AbortSignal): Promise<boolean> {
+    try {
+      await this.#client.call("GET", `/distribution/${encodeURIComponent(image)}/json`, { signal });
+      return false;
+    } catch (error) {
+      if (isRefusal(error)) return true;
+      throw error;
+    }
+  }
+
   /** Pulls an image that has a substitute. Resolves with the reason of a failure. Only an Engine that goes away makes this reject. */
   async #refresh(reference: ImageReference, init: EnsureImageInit): Promise<string | undefined> {
     const stalled = new AbortController();
@@ -108,7 +118,7 @@ export class ImagePulls {
       if (init.registryAuth === undefined || !REFUSED.test(messageOf(error))) throw error;
       const anonymous = { ...init, registryAuth: undefined };
       await this.#pullOnce(reference, anonymous, onLine).catch((second: unknown) => {
-        throw [REFUSED, HIDDEN].some((text) => text.test(messageOf(second))) ? error : second;
+        throw isRefusal(second) ? error : second;
       });
     }
   }
@@ -133,6 +143,10 @@ export class ImagePulls {
     }
     init.signal?.throwIfAborted();
   }
+}
+
+function isRefusal(error: unknown): boolean {
+  return [REFUSED, HIDDEN].some((text) => text.test(messageOf(error)));
 }
 
 /**

@@ -1,6 +1,6 @@
 /**
  * Remembers the descriptions of the images that concern Weft: those with its names, and those that the cluster needs.
- * containerd's store measures an image for each row of a list and for each inspection, which takes about 20 ms.
+ * Each inspection and each row of a list costs about 20 ms with containerd's store.
  */
 import type { Clock } from "../../../base/clock.ts";
 import { Serial } from "../../../base/serial.ts";

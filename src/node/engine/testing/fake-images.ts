@@ -2,10 +2,11 @@
 import { once } from "node:events";
 import { Readable } from "node:stream";
 import { text } from "node:stream/consumers";
-import { SystemError } from "../../../base/errors.ts";
+import { NotFoundError, SystemError } from "../../../base/errors.ts";
 import { isBuildName } from "../../../shared/cluster/build-names.ts";
 import type { PinnedImage } from "../../../shared/cluster/objects.ts";
 import { layerKeysOf, sharedLayers } from "../../../shared/protocol/layer-keys.ts";
+import type { EnsureImageInit } from "../engine.ts";
 import type { BlobStore, ImageParts } from "../image-parts.ts";
 import type { ImageList, ImageStore } from "../image-store.ts";
 
@@ -14,6 +15,8 @@ export class FakeImages implements ImageStore {
   readonly marked = new Set<string>();
   /** The names of the user, and those of builds and pulls. */
   readonly tags = new Map<string, PinnedImage>();
+  /** The registry's private images by their names, each with its valid login. */
+  readonly registry = new Map<string, { readonly image: PinnedImage; readonly login: string }>();
   readonly #watchers = new Set<() => void>();
   /** The layers of each image, also of those that this store lacks. */
   layersOf = (_imageID: string): readonly string[] => [];
@@ -25,6 +28,20 @@ export class FakeImages implements ImageStore {
 
   async named(name: string): Promise<PinnedImage | undefined> {
     return this.tags.get(name);
+  }
+
+  async needsLogin(name: string): Promise<boolean> {
+    return this.registry.has(name);
+  }
+
+  async pull(name: string, { registryAuth, onAdded }: EnsureImageInit): Promise<void> {
+    if (this.tags.has(name)) return;
+    const offer = this.registry.get(name);
+    if (offer === undefined || offer.login !== registryAuth)
+      throw new NotFoundError(`No access to image: ${name}`);
+    this.tags.set(name, offer.image);
+    this.all.add(offer.image.id);
+    onAdded?.();
   }
 
   async find(imageID: string): Promise<string | undefined> {
