@@ -53,6 +53,15 @@ describe("the Engine's API", () => {
     return new Promise<void>((resolve) => stopping.close(() => resolve()));
   };
 
+  it("joins the small chunks of a stream that have arrived together", async () => {
+    const chunk = "5\r\nline\n\r\n";
+    const head = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n";
+    await serve(({ socket }) => socket.write(`${head}${chunk.repeat(100)}0\r\n\r\n`));
+    const chunks = await Array.fromAsync(await client.stream("GET", "/containers/c/logs"));
+    assert.equal(Buffer.concat(chunks).toString(), "line\n".repeat(100));
+    assert.ok(chunks.length < 10, `${chunks.length} chunks`);
+  });
+
   it("opens no connection while the Engine is stopped", async () => {
     let [isStopped, checks, connections] = [false, 0, 0];
     const isEngineStopped = async () => {

@@ -14,6 +14,8 @@ import { request as httpRequest } from "../../../base/net/node-http.ts";
 import { decodeInfo, decodeRefusal } from "../../../shared/docker/engine-objects.ts";
 import { KEPT_ONLY, KeptConnections, StaleConnectionError } from "./kept-connections.ts";
 
+/** A smaller chunk of a streamed answer is joined with those that have arrived behind it. */
+const SMALL_CHUNK_BYTES = 4_096;
 /** The newest API version that this code supports. Older Engines get their own version. */
 const NEWEST_API_VERSION = "1.51";
 /** Kept connections for GET requests, and as many for other requests. Further ones wait. */
@@ -243,7 +245,7 @@ export class EngineClient {
 
   async *#chunksOf(response: IncomingMessage, signal?: AbortSignal): AsyncIterable<Uint8Array> {
     try {
-      for await (const chunk of response) yield chunk as Uint8Array;
+      for await (const chunk of response) yield withBuffered(chunk as Buffer, response);
     } catch (error) {
       if (signal?.aborted === true) return;
       throw this.#unavailable(error);
@@ -307,4 +309,13 @@ function refusalText(body: string): string | undefined {
   } catch {
     return body.trim() === "" ? undefined : body.trim();
   }
+}
+
+/** The Engine sends each log line as a chunk of HTTP, and Node.js passes these on one at a time. */
+function withBuffered(chunk: Buffer, response: IncomingMessage): Buffer {
+  // A larger read would raise the stream's limit.
+  const bytes = Math.min(response.readableLength, response.readableHighWaterMark);
+  if (chunk.length >= SMALL_CHUNK_BYTES || bytes === 0) return chunk;
+  const further = response.read(bytes) as Buffer | null;
+  return further === null ? chunk : Buffer.concat([chunk, further]);
 }
