@@ -6,6 +6,7 @@ import { join } from "node:path";
 import * as v from "valibot";
 import { makePrivateDirectory } from "../../../base/disk/files.ts";
 import { SystemError } from "../../../base/errors.ts";
+import { countSpentBytes } from "../../../base/process/spent-buffers.ts";
 import { bytesText } from "../../../base/text/byte-size.ts";
 import { type Blob, type BlobStore, DigestSchema } from "../../engine/image-parts.ts";
 
@@ -47,6 +48,7 @@ export class BlobFiles implements BlobStore {
         hash.update(chunk);
         size += chunk.length;
         yield chunk;
+        countSpentBytes(chunk.length);
       }
     }
     try {
@@ -85,7 +87,11 @@ export class BlobFiles implements BlobStore {
 
 /** The file opens at the first read. */
 export async function* chunksOf(path: string): AsyncIterable<Uint8Array> {
-  yield* createReadStream(path, { highWaterMark: READ_BYTES });
+  const chunks: AsyncIterable<Buffer> = createReadStream(path, { highWaterMark: READ_BYTES });
+  for await (const chunk of chunks) {
+    yield chunk;
+    countSpentBytes(chunk.length);
+  }
 }
 
 export function fileNameOf(digest: string, extension: "blob" | "json" | "tar"): string {
