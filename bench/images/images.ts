@@ -1,10 +1,11 @@
 /** The part "images": one small file changes in a large image, which two workers run. Docker Swarm gets it from a registry. */
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { composeUnavailable } from "../../src/lab/docker-clis.ts";
 import type { Engines } from "../../src/lab/engines.ts";
 import { LabError } from "../../src/lab/errors.ts";
 import type { Host } from "../../src/lab/host.ts";
+import { packImage } from "../../src/lab/image-archive.ts";
 import { Lab } from "../../src/lab/lab.ts";
 import { until } from "../../src/lab/until.ts";
 import { receivedBytes } from "../../test/support/received-bytes.ts";
@@ -14,8 +15,10 @@ import type { Progress } from "../progress.ts";
 import { engineVersionOf } from "../starts/engines.ts";
 
 const KINDS: readonly ClusterKind[] = ["Weft", "Docker Swarm"];
-const FULL = { megabytes: 300, rounds: 3, engines: ["own", "new"] } as const;
-const QUICK = { megabytes: 20, rounds: 1, engines: ["own"] } as const;
+const FULL = { megabytes: 300, rounds: 3 } as const;
+const QUICK = { megabytes: 20, rounds: 1 } as const;
+/** Further images on each host, as builds and releases leave them. Only containerd's store is slower beside them. */
+export const OTHER_IMAGES = 100;
 const REGISTRY_PORT = 5000;
 const WAIT = { timeoutMs: 600_000 };
 
@@ -23,6 +26,8 @@ export interface DeployRound {
   /** From the command's start until both tasks run the change. */
   readonly runningMs: number;
   readonly commandMs: number;
+  /** The CPU time of all hosts and of the command, until the command has ended and both tasks run. */
+  readonly cpuMs: number;
   /** Of the worker that has received more. */
   readonly receivedBytes: number;
 }
@@ -32,6 +37,8 @@ export interface ImagesResult {
   readonly engine: string;
   readonly first: DeployRound;
   readonly changes: readonly DeployRound[];
+  /** The same beside `OTHER_IMAGES`. Empty with the classic store. */
+  readonly crowded: readonly DeployRound[];
 }
 
 export interface ImagesReport {
@@ -52,7 +59,7 @@ export async function benchImages(
   if (missing !== undefined) throw new LabError(missing);
   const size = options.isQuick ? QUICK : FULL;
   const results: ImagesResult[] = [];
-  for (const engines of size.engines) {
+  for (const engines of ["own", "new"] as const) {
     for (const kind of KINDS) {
       progress.part(`Images: ${size.megabytes} MB on two workers with ${kind}, ${engines} Engine`);
       results.push(await measure(kind, engines, size));
@@ -73,22 +80,46 @@ async function measure(kind: ClusterKind, engines: Engines, size: Size): Promise
     kind === "Weft"
       ? `weft deploy -f ${FILE} --stack shop`
       : `sh -c 'docker compose -f ${FILE} build && docker compose -f ${FILE} push && docker stack deploy --detach=false -c ${FILE} shop'`;
-  const rounds: DeployRound[] = [];
-  for (let version = 0; version <= size.rounds; version++) {
+  let version = -1;
+  async function deploy(): Promise<DeployRound> {
+    version += 1;
     writeApp(`${version}`);
     const before = await Promise.all(workers.map(receivedBytes));
-    const { wallMs, runningMs = Number.NaN } = await watch.measure({
+    const {
+      wallMs,
+      commandMs,
+      hosts,
+      runningMs = Number.NaN,
+    } = await watch.measure({
       command,
       prints: [1, kind === "Weft" ? /^ +shop_web +(create|change)/ : /^(Creat|Updat)ing service /],
       effect: () => runningSince(cluster, workers, `${version}`),
     });
     const after = await Promise.all(workers.map(receivedBytes));
     const received = after.map((bytes, at) => bytes - (before[at] ?? 0));
-    rounds.push({ runningMs, commandMs: wallMs, receivedBytes: Math.max(...received) });
     if (kind === "Weft") await untilArchived(lab.hosts, version + 1);
+    const cpuMs = hosts.wholeMs + commandMs;
+    return { runningMs, commandMs: wallMs, cpuMs, receivedBytes: Math.max(...received) };
   }
-  const [first, ...changes] = rounds as [DeployRound, ...DeployRound[]];
-  return { kind, engine: await engineVersionOf(cluster.manager), first, changes };
+  const rounds = (count: number) => Array.fromAsync({ length: count }, deploy);
+  const [first, changes] = [await deploy(), await rounds(size.rounds)];
+  const result = { kind, engine: await engineVersionOf(cluster.manager), first, changes };
+  if (engines === "own") return { ...result, crowded: [] };
+  await addOtherImages(lab);
+  // A node inspects each new image once. Images usually come a few at a time, so that round is not counted.
+  return { ...result, crowded: (await rounds(size.rounds + 1)).slice(1) };
+}
+
+async function addOtherImages({ hosts, dataDir }: Lab): Promise<void> {
+  const [work, root] = [join(dataDir, "other"), join(dataDir, "other", "root")];
+  mkdirSync(root, { recursive: true });
+  for (let number = 1; number <= OTHER_IMAGES; number++) {
+    writeFileSync(join(root, "number"), `${number}`);
+    const config = { Cmd: ["none"], Env: [] };
+    const archive = await packImage({ name: `other:${number}`, root, config, work });
+    await Promise.all(hosts.map((host) => host.loadArchive(archive)));
+    rmSync(join(work, "content"), { recursive: true });
+  }
 }
 
 /** Docker's registry, on another machine of the LAN. Resolves with its address. */
