@@ -3,7 +3,6 @@
 import { relative } from "node:path";
 import { readStandardInput } from "../../base/disk/user-files.ts";
 import { InvalidParameterError, SystemError } from "../../base/errors.ts";
-import { CannotRunError, runProgram } from "../../base/process/program.ts";
 import { plainText } from "../../base/text/plain-text.ts";
 import type {
   KeptImageAnswer,
@@ -12,6 +11,7 @@ import type {
 } from "../../daemon/api/weft/stacks/stack-answers.ts";
 import { someOf } from "../../manager/causes/words.ts";
 import type { PlanAnswer } from "../../manager/releases/plan-answer.ts";
+import { dockerCliText } from "../compose/compose-program.ts";
 import { remotesOf } from "../compose/git-files.ts";
 import { buildImages } from "../deploy/built-images.ts";
 import { type PlannedSource, withPlannedData } from "../deploy/cluster-data.ts";
@@ -75,8 +75,6 @@ const OPTIONS = {
 } as const satisfies OptionTable;
 type Options = OptionValues<typeof OPTIONS>;
 
-/** The command fails if Docker's CLI needs longer for its version. */
-const VERSION_MS_MAX = 60_000;
 /** A pull is ended after this time. */
 const PULL_MS_MAX = 60 * 60_000;
 
@@ -107,7 +105,7 @@ export const deployCommand: Command = {
     const limitMs = limitOf(options.wait);
     const input = options.file.includes("-") ? await readStandardInput() : "";
     const environment = await dockerEnvironment(options.host);
-    await requireDockerCli(environment);
+    if ((await dockerCliText(environment)) === undefined) throw new SystemError(MISSING_CLI);
     print([`Cluster: ${await clusterName(options.host)}`]);
     const ending = new Ending("weft deploy");
     const workplace = { environment, directory: privateDirectory(), signal: ending.signal };
@@ -150,14 +148,6 @@ export const deployCommand: Command = {
     });
   },
 };
-
-async function requireDockerCli(environment: NodeJS.ProcessEnv): Promise<void> {
-  await runProgram("docker", ["--version"], { environment, deadlineMs: VERSION_MS_MAX }).catch(
-    (error: unknown) => {
-      throw error instanceof CannotRunError ? new SystemError(MISSING_CLI) : error;
-    },
-  );
-}
 
 /** Also fails early on a worker. */
 async function clusterName(host: string | undefined): Promise<string> {

@@ -35,7 +35,7 @@ export async function findCompose(environment = process.env): Promise<ComposePro
   for (const program of PROGRAMS) {
     const [name, ...words] = program;
     const version = await outputOf(name, [...words, "version", "--short"], environment);
-    if (version === undefined) continue;
+    if (!version) continue;
     // Some builds call themselves "dev".
     const [, major = OLDEST.major, minor = OLDEST.minor] = (
       /^v?(\d+)\.(\d+)/.exec(version) ?? []
@@ -47,15 +47,18 @@ export async function findCompose(environment = process.env): Promise<ComposePro
   throw new SystemError(`${problem}. ${INSTALL}`);
 }
 
-/** Without a CLI on this host, the stack has to suit the oldest one. */
-export const dockerCliVersion = onceForEach(
-  async (environment: NodeJS.ProcessEnv): Promise<number> => {
-    const version = (await outputOf("docker", ["--version"], environment)) ?? "";
-    return Number(/^Docker version (\d+)\./.exec(version)?.[1] ?? OLDEST_CLI);
-  },
+/** The output of `docker --version`. Undefined without Docker's CLI. */
+export const dockerCliText = onceForEach((environment: NodeJS.ProcessEnv) =>
+  outputOf("docker", ["--version"], environment),
 );
 
-/** Undefined if the program is missing or fails. */
+/** Without a CLI on this host, the stack has to suit the oldest one. */
+export async function dockerCliVersion(environment: NodeJS.ProcessEnv): Promise<number> {
+  const text = (await dockerCliText(environment)) ?? "";
+  return Number(/^Docker version (\d+)\./.exec(text)?.[1] ?? OLDEST_CLI);
+}
+
+/** Undefined if the program is missing, and empty if it fails. */
 async function outputOf(
   program: string,
   args: readonly string[],
@@ -66,7 +69,7 @@ async function outputOf(
       environment,
       deadlineMs: DEADLINE_MS,
     });
-    return status === 0 ? stdout.trim() : undefined;
+    return status === 0 ? stdout.trim() : "";
   } catch (error) {
     if (error instanceof CannotRunError) return undefined;
     throw error;

@@ -21,6 +21,7 @@ import { knownVolumesOf, readStackState, type StackState } from "./stack-state.t
 export interface SourceInit {
   readonly options: FilesInit["options"] & {
     readonly strict: boolean;
+    readonly prune: boolean;
     readonly "dry-run": boolean;
   };
   /** The content of the file `-`. */
@@ -43,7 +44,7 @@ export interface Source {
   readonly envFiles: readonly string[];
   readonly paths: ProjectPaths;
   readonly build?: Build;
-  /** The services of all profiles, the inactive ones included, by their names in the cluster. */
+  /** The services of all profiles, the inactive ones included, by their names in the cluster. Empty if no service can be inactive. */
   readonly ofProfiles?: readonly string[];
   /** The services with `pull_policy: always`, by their names in the cluster. */
   readonly pulled?: readonly string[];
@@ -120,9 +121,12 @@ async function readComposeProject(init: SourceInit & Pick<FilesInit, "compose">)
   const stack = { name, files: ["-"], input: formatStack(json), built };
   const stage = stageIn(workplace);
   void stage.lookups.askAhead(imagesIn(json));
+  // Profiles only matter for services that the stack has beside these. A colleague may add one before the prune.
+  const active = new Set(Object.keys(recordOf(converted.project["services"])).map(nameOf));
+  const needsProfiles = options.prune || stored.some(({ Name }) => !active.has(String(Name)));
   const [{ hasFailed, messages, writes }, ofProfiles] = await Promise.all([
     rehearse(stack, stage),
-    servicesOfAllProfiles(compose, options, input),
+    needsProfiles ? servicesOfAllProfiles(compose, options, input) : [],
   ]);
   if (hasFailed) throw new InvalidParameterError(messages);
   return {
