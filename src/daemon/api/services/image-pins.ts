@@ -31,10 +31,10 @@ import { type Service, type ServiceSpec, serviceSpec } from "../../../shared/clu
 import { sameValue } from "../../../shared/cluster/same-value.ts";
 import { stackOf } from "../../../shared/cluster/services/start-order.ts";
 import { decodeImage } from "../../../shared/docker/engine-objects.ts";
-import { imageByName } from "../../../shared/docker/id-prefixes.ts";
 import { isFromRegistry } from "../../../shared/protocol/image-identity.ts";
 import { jsonOf } from "../engine/engine-proxy.ts";
 import { foundIn, type Lookup, lookupWith } from "../engine/image-lookups.ts";
+import { inspectImage } from "../engine/inspected-images.ts";
 import { type ApiCall, readRequest } from "../request/call.ts";
 import { decodeText } from "../wire/parse-json.ts";
 import { findBuild } from "./stack-builds.ts";
@@ -76,7 +76,7 @@ export async function attachImage(call: ApiCall): Promise<void> {
 }
 
 async function imageFor(call: ApiCall): Promise<ImageChoice> {
-  const { backend, engine, lookups } = call.context;
+  const { backend, lookups } = call.context;
   const spec = await readRequest(call, serviceSpec);
   const [name = "", digest] = spec.taskTemplate.containerSpec.image.split("@");
   const lookup = lookups.take(name);
@@ -91,8 +91,7 @@ async function imageFor(call: ApiCall): Promise<ImageChoice> {
   }
   const kind = pinWithoutLookup(call, stored?.spec, spec);
   if (kind === undefined) return undefined;
-  const path = `/images/${encodeURIComponent(imageByName(name))}/json`;
-  const answer = await engine.askIfRunning("GET", path, call.signal);
+  const answer = await inspectImage(call, name);
   if (answer.status !== 200) return undefined;
   const local = foundIn(answer);
   if (kind === "pin") return local;
@@ -118,15 +117,12 @@ export async function choiceOfDeploy(
   stored: ServiceSpec | undefined,
   spec: ServiceSpec,
 ): Promise<ImageChoice> {
-  const { context, signal } = call;
   const [name = "", digest] = spec.taskTemplate.containerSpec.image.split("@");
   // No write follows the CLI's lookups, with and without a login. They must not count for somebody's `docker service scale`.
-  context.lookups.drop(name);
+  call.context.lookups.drop(name);
   if (digest !== undefined) return undefined;
   if (isBuildName(name)) return await findBuild(call, stored, spec);
-  const path = `/images/${encodeURIComponent(imageByName(name))}/json`;
-  const here = await context.engine.askIfRunning("GET", path, signal);
-  return choiceAfter(lookupWith(here, true), stored, spec);
+  return choiceAfter(lookupWith(await inspectImage(call, name), true), stored, spec);
 }
 
 /** `cli` is the major version of Docker's CLI, and NaN for other clients. */

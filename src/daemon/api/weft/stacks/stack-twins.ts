@@ -14,8 +14,8 @@ import {
   writtenMountsOf,
 } from "../../../../shared/cluster/volumes/twin-tasks.ts";
 import { decodeImage } from "../../../../shared/docker/engine-objects.ts";
-import { imageByName } from "../../../../shared/docker/id-prefixes.ts";
 import { jsonOf } from "../../engine/engine-proxy.ts";
+import { inspectImage } from "../../engine/inspected-images.ts";
 import type { ApiCall } from "../../request/call.ts";
 import { requireManager } from "../../request/manager.ts";
 
@@ -68,13 +68,12 @@ function pairsOf(specs: readonly ServiceSpec[]) {
 }
 
 async function imageDeclares(
-  { context, signal }: ApiCall,
+  call: ApiCall,
   { taskTemplate }: ServiceSpec,
   mount: Mount,
 ): Promise<boolean> {
   const [name = ""] = taskTemplate.containerSpec.image.split("@");
-  const path = `/images/${encodeURIComponent(imageByName(name))}/json`;
-  const answer = await context.engine.askIfRunning("GET", path, signal);
+  const answer = await inspectImage(call, name);
   if (answer.status !== 200) return false;
   const volumes = decodeImage(jsonOf(answer)).Config.Volumes;
   return Object.keys(volumes).some((target) => targetOf({ ...mount, target }) === targetOf(mount));

@@ -223,6 +223,15 @@ it("only a changed build gives a service its new name, and a missing one is refu
   assert.deepEqual([(await deploy(request("3", "second"))).IsNew, image()], [true, nameOf("3")]);
 });
 
+it("each request of a deploy inspects an image once, for all its services", async () => {
+  const Services = ["a", "b", "c"].map((key) => service(key));
+  const inspections = () => api.engine.seen.filter(({ url }) => url.includes("/images/")).length;
+  await plan({ Services });
+  assert.equal(inspections(), 1);
+  await deploy({ Services });
+  assert.equal(inspections(), 2);
+});
+
 it("a deploy's pull reaches the node with its login, and no invalid name does", async () => {
   await api.post("/weft/images/pull", { Image: "lan:5000/app:1", Login: "bG9naW4" });
   await assert.rejects(api.post("/weft/images/pull", { Image: "../info" }), /no name of an image/);
