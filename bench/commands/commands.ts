@@ -6,16 +6,23 @@ import { Lab } from "../../src/lab/lab.ts";
 import { Cluster, type ClusterKind } from "../control/cluster.ts";
 import type { Options } from "../options.ts";
 import type { Progress } from "../progress.ts";
+import { withData } from "./data-stack.ts";
 import { CHANGED, fileWithoutTasks, Project } from "./project.ts";
+import { withFiles } from "./project-files.ts";
 import { HOSTS, type Row, readingRows } from "./rows.ts";
 import { untilRemoved, untilRunning } from "./stack-tasks.ts";
 import { FILE, type Sample, Stopwatch, type Typed } from "./stopwatch.ts";
+import { repeat, type Turn } from "./turn.ts";
 
 const KINDS: readonly ClusterKind[] = ["Weft", "Docker Swarm"];
 const FULL = { sizes: [10, 100], rounds: 3 };
 const QUICK = { sizes: [10], rounds: 1 };
 /** A stack without tasks has this many times the services. */
 const WIDTH = 3;
+/** The stack of the commands for data has this share of the services. Each of them has a volume. */
+const DATA_SHARE = 0.4;
+/** A project with a directory of its own has this many times the files. The larger one reaches a deploy's limit. */
+const FILES_FOR_A_SERVICE = 10;
 
 const DEPLOY_TITLES = {
   first: "weft deploy, first",
@@ -36,15 +43,6 @@ export interface CommandsReport {
   readonly results: readonly CommandResult[];
   /** The row of each round in which Docker Swarm's command has hung. */
   readonly hangs: readonly string[];
-}
-
-/** One cluster's turn. */
-interface Turn {
-  readonly watch: Stopwatch;
-  readonly rounds: number;
-  readonly isSelected: (title: string) => boolean;
-  /** Types the row's command for this cluster. It keeps the sample if the row is selected. */
-  readonly type: (row: Row) => Promise<void>;
 }
 
 export async function benchCommands(
@@ -85,6 +83,10 @@ export async function benchCommands(
     const turn = { watch, rounds, isSelected, type };
     for (const services of sizes) await withTasks(turn, new Project(services));
     for (const services of sizes) await withoutTasks(turn, services * WIDTH);
+    for (const services of kind === "Weft" ? sizes : []) {
+      await withData(turn, services * DATA_SHARE);
+      await withFiles(turn, services * FILES_FOR_A_SERVICE);
+    }
     if (results.size === 0) throw new InvalidParameterError("--row selects no row of commands");
   }
   return { rounds, results: [...results.values()], hangs };
@@ -151,10 +153,6 @@ async function withoutTasks(turn: Turn, services: number): Promise<void> {
     await repeat(turn, { title, size, weft, swarm });
     await watch.measure(stackRemoval(stack, services));
   }
-}
-
-async function repeat({ rounds, isSelected, type }: Turn, row: Row): Promise<void> {
-  for (let round = 0; round < rounds && isSelected(row.title); round++) await type(row);
 }
 
 function weftDeploy(stack: string, prints: Typed["prints"]): Typed {

@@ -8,7 +8,7 @@ export const LINE = "x".repeat(100);
 export const CHANGED = "service-1";
 const SERVICES_FOR_A_VOLUME = 5;
 const SERVICES_FOR_A_REPLICA = 5;
-const IMAGE = `${REGISTRY}/busybox`;
+export const IMAGE = `${REGISTRY}/busybox`;
 
 export class Project {
   readonly stack: string;

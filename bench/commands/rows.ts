@@ -1,5 +1,5 @@
 /** The commands of daily work that change nothing, each with the result that it has to print. Pure. */
-import { CHANGED, LINE, LINES, type Project } from "./project.ts";
+import { CHANGED, IMAGE, LINE, LINES, type Project } from "./project.ts";
 import type { Typed } from "./stopwatch.ts";
 
 export const HOSTS = 2;
@@ -31,10 +31,24 @@ export function readingRows(project: Project, container: string): readonly Row[]
   const serviceLogs = logs(`docker service logs ${stack}_web`, replicas * LINES);
   const swarmLogs = { ...serviceLogs, mayHang: true } as const;
   const complete = / (\d+)\/\1 /;
+  const running = /^shop\d+_.* running/;
+  const gate = (words: string) => `env SSH_ORIGINAL_COMMAND='${words}' weft gate deploy ${stack}`;
   const volume = new RegExp(`\\b${stack}_data-\\d`);
   return [
     { title: "weft releases", size, weft: typed(`weft releases ${stack}`, 1, /\bgood\b/) },
-    { title: "weft why", size, weft: typed(`weft why ${stack}`, services, /^shop\d+_.* running/) },
+    {
+      title: "weft releases STACK NUMBER",
+      size,
+      weft: typed(`weft releases ${stack} 1`, services, / create$/),
+    },
+    { title: "weft why", size, weft: typed(`weft why ${stack}`, services, running) },
+    { title: "weft gate, why", size, weft: typed(gate("why"), services, running) },
+    {
+      title: "weft gate, deploy, unchanged",
+      size,
+      weft: typed(gate(`deploy ${IMAGE}`), services, / unchanged$/),
+    },
+    { title: "weft stats STACK", size, weft: typed(`weft stats ${stack}`, tasks, /^shop\d+_.*%/) },
     {
       title: "weft nodes",
       size,

@@ -10,7 +10,7 @@ import type { Cluster } from "../control/cluster.ts";
 import { type CPUTime, meterHosts } from "../starts/host-cpu.ts";
 
 /** On the manager, with the user's project and Docker's settings. */
-const HOME = "/run/bench";
+export const HOME = "/run/bench";
 export const FILE = `${HOME}/compose.yaml`;
 const COMMAND_MS_MAX = 600_000;
 /** A command that may hang is ended after this time, with the status of `timeout`. */

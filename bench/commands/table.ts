@@ -50,11 +50,13 @@ export function renderCommands({ rounds, results, hangs }: CommandsReport): stri
   return [table, ...notes].join("\n");
 }
 
-/** The deploys, for the manual. */
+/** The deploys that Docker Swarm has too, for the manual. */
 export function summarizeCommands({ rounds, results }: CommandsReport): string {
   return render(
     `Commands: seconds, medians of ${rounds}; Weft / Docker Swarm`,
-    results.filter(({ title }) => title.startsWith("weft deploy")),
+    results.filter(
+      ({ title, samples }) => title.startsWith("weft deploy") && samples["Docker Swarm"].length > 0,
+    ),
     [
       both("tasks run", running),
       both("ends", ends),
