@@ -20,6 +20,7 @@ import {
   serviceSpec,
   type VolumePlace,
 } from "../../../../shared/cluster/objects.ts";
+import { packKeyOf } from "../../../../shared/cluster/tasks/packs.ts";
 import { isComposeService } from "../../../../shared/cluster/volumes/project-mounts.ts";
 import { IDENTITY_NAME, RSYNC_PORT, VOLUMES_PATH } from "./move-answer.ts";
 
@@ -129,6 +130,8 @@ function fetcherOf(
 ): ServiceSpec {
   const { image, mounts = [] } = taskTemplate.containerSpec;
   const Mounts = mounts
+    // No node has the path of a project's files. Each task brings them along.
+    .filter((mount) => packKeyOf(mount) === undefined)
     .filter(
       ({ type, source, bindOptions }) =>
         type === "bind" &&
