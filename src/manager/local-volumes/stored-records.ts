@@ -1,6 +1,5 @@
 /** The nodes' last reported records of their copies, and what a new writer adds to them. Pure. */
 
-import { present } from "../../base/data/defined.ts";
 import { onceForEach } from "../../base/data/memo.ts";
 import type { Node, StoredRecord, Task, VolumeClaim } from "../../shared/cluster/objects.ts";
 import { keepsData } from "../../shared/cluster/tasks/failover.ts";
@@ -8,7 +7,7 @@ import { contentOf, isMissing, lastTurnOf } from "../../shared/cluster/volumes/c
 import {
   hasCopy,
   hasDirectories,
-  writtenVolumesOf,
+  mountedVolumesOf,
 } from "../../shared/cluster/volumes/local-volumes.ts";
 import { decodeRecords } from "../../shared/cluster/volumes/record-format.ts";
 import type { Snapshot } from "../store/store.ts";
@@ -52,18 +51,17 @@ export function openLossesOn(node: Node | undefined): readonly StoredRecord[] {
   return recordsOn(node).filter((record) => isMissing(record) && record.loss === "open");
 }
 
-/** Gives a writer or the sender of a move what its node records before the start. */
+/** Gives a task with volumes what its node records before the start. */
 export function withTurn(snapshot: Snapshot, task: Task, node: Node): Task {
   const sentVolumes = sentVolumesOf(snapshot, task);
   if (sentVolumes !== undefined) return { ...task, sentVolumes };
-  const written = writtenVolumesOf(task);
-  if (!hasDirectories(task) || !keepsData(task.spec)) return task;
-  const movedCopies = node.movedCopies?.filter(({ volume }) => written.includes(volume));
-  return {
-    ...task,
-    volumeTurn: Math.max(0, ...turnsOf(snapshot.list("node"))) + 1,
-    ...present({ movedCopies }),
-  };
+  // A reader may start first, and then copies its project's files into the volume.
+  const movedCopies = node.movedCopies?.filter(({ volume }) =>
+    mountedVolumesOf(task).includes(volume),
+  );
+  const informed = movedCopies?.length ? { ...task, movedCopies } : task;
+  if (!hasDirectories(task) || !keepsData(task.spec)) return informed;
+  return { ...informed, volumeTurn: Math.max(0, ...turnsOf(snapshot.list("node"))) + 1 };
 }
 
 const turnsOf = onceForEach((nodes: readonly Node[]) =>
