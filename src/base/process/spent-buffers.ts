@@ -5,7 +5,7 @@
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 
-/** The young generation is collected after so many bytes. That takes less than a millisecond. */
+/** The number of bytes after which the young generation is collected. That takes less than a millisecond. */
 const SPENT_BYTES_MAX = 2 * 1024 * 1024;
 
 let spentBytes = 0;
@@ -19,7 +19,10 @@ export function countSpentBytes(bytes: number): void {
   collect({ type: "minor" });
 }
 
-/** The flag applies only to new contexts. It is reset, because Node.js's cache of compiled code depends on the flags. */
+/**
+ * Returns V8's garbage collector. The flag applies only to new contexts. It is reset, because Node.js's cache of compiled
+ * code depends on the flags.
+ */
 function exposeCollector(): NodeJS.GCFunction {
   setFlagsFromString("--expose-gc");
   const collector = runInNewContext("gc") as NodeJS.GCFunction;

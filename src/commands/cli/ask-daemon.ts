@@ -15,7 +15,10 @@ import { UsageError } from "./usage-error.ts";
 import { warnOnce } from "./warn-once.ts";
 
 const TIMEOUT_MS = 10_000;
-/** A patient question fails after this time. That outlasts a restart, an election, and the pause after a failed SSH login. */
+/**
+ * The time after which a patient question fails. That outlasts a restart, an election, and the pause after a failed SSH
+ * login.
+ */
 const SILENCE_MS_MAX = 60_000;
 const REPEAT_MS = 500;
 /** A daemon's answer to a path that it does not have, in Docker's words. */
@@ -23,7 +26,10 @@ const NO_ROUTE = "page not found";
 const OLDER_DAEMON =
   "the daemon does not know this request. If 'weft nodes' shows an older version than 'weft version', upgrade the nodes";
 
-/** By the value of --host. A command chooses its daemon once, so all its requests reach the same cluster. */
+/**
+ * The link to the daemon, by the value of --host. A command chooses its daemon once, so all its requests reach the same
+ * cluster.
+ */
 const links = new Map<string | undefined, Promise<DaemonLink>>();
 
 interface AskOptions {

@@ -2,10 +2,10 @@
 import type { Command, NamedCommand } from "./command.ts";
 import { withContextOption } from "./options/context-option.ts";
 
-/** By the commands' names. */
+/** The functions that load commands, by the commands' names. */
 export type Loaders = Readonly<Record<string, () => Promise<Command>>>;
 
-/** By their headings in the help, in its order. */
+/** The groups of commands by their headings in the help, in its order. */
 export type CommandGroups = Readonly<Record<string, Loaders>>;
 
 export function loadersOf(groups: CommandGroups): ReadonlyMap<string, () => Promise<Command>> {

@@ -75,7 +75,7 @@ const OPTIONS = {
 } as const satisfies OptionTable;
 type Options = OptionValues<typeof OPTIONS>;
 
-/** A pull is ended after this time. */
+/** The time after which a pull is ended. */
 const PULL_MS_MAX = 60 * 60_000;
 
 export const deployCommand: Command = {
@@ -149,7 +149,7 @@ export const deployCommand: Command = {
   },
 };
 
-/** Also fails early on a worker. */
+/** The cluster's name in messages. Asking for it also fails early on a worker. */
 async function clusterName(host: string | undefined): Promise<string> {
   const nodes = (await askDaemon(host, "/nodes")) as readonly {
     readonly Description?: { readonly Hostname?: string };
@@ -189,7 +189,7 @@ function requestOf(options: Options, source: Source): PlanRequest {
   };
 }
 
-/** A service whose build has not changed keeps its earlier name for it. */
+/** The builds that no service takes. A service whose build has not changed keeps its earlier name for it. */
 function unusedBuilds({ stack, build }: Source, { Services }: PlanAnswer): readonly string[] {
   const takesBuild = (key: string) =>
     Services.some(
@@ -199,7 +199,7 @@ function unusedBuilds({ stack, build }: Source, { Services }: PlanAnswer): reado
   return (build?.images ?? []).flatMap(({ stackKey, name }) => (takesBuild(stackKey) ? [] : name));
 }
 
-/** `unbuilt`: the services whose images a dry run has not built. */
+/** Prints the plan. `unbuilt`: the services whose images a dry run has not built. */
 function printPlan(source: PlannedSource, plan: PlanAnswer, unbuilt?: ReadonlySet<string>): void {
   print([...source.dataLines, `Stack: ${source.stack.name}`, ...planLines(plan, unbuilt)]);
   for (const warning of plan.Warnings) warn(`${plainText(warning)}\n`);

@@ -13,7 +13,7 @@ export interface Aftermath {
   readonly releases: readonly ReleaseAnswer[];
 }
 
-/** `after` is undefined if a later release has hidden what has become of this one. */
+/** The lines of the report. `after` is undefined if a later release has hidden what has become of this one. */
 export function failureReport(
   release: ReleaseAnswer,
   after: Aftermath | undefined,

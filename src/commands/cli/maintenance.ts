@@ -17,7 +17,7 @@ const OPTIONS = {
   host: MANAGER_HOST_OPTION,
 } as const satisfies OptionTable;
 
-/** The command fails after this time. The manager waits for the nodes before it answers. */
+/** The time after which the command fails. The manager waits for the nodes before it answers. */
 const REQUEST_MS_MAX = 60_000;
 
 export const maintenanceCommand: Command = {

@@ -17,7 +17,7 @@ const OPTIONS = {
   host: MANAGER_HOST_OPTION,
 } as const satisfies OptionTable;
 
-/** The command fails after this time. The leader tries both URLs before it answers. */
+/** The time after which the command fails. The leader tries both URLs before it answers. */
 const REQUEST_MS_MAX = 40_000;
 
 export const notifyCommand: Command = {

@@ -33,7 +33,10 @@ export async function runProgram(groups: CommandGroups): Promise<void> {
   if (process.exitCode !== 0) process.exit();
 }
 
-/** For `ps` and the log of changes, which would show "MainThread". `process.title` would also replace the arguments. */
+/**
+ * Names the process for `ps` and the log of changes, which would show "MainThread". `process.title` would also replace the
+ * arguments.
+ */
 function nameProcess(): void {
   try {
     writeFileSync("/proc/self/comm", "weft");
@@ -92,7 +95,7 @@ async function runCommand(
   }
 }
 
-/** Each command refuses other wrong operands itself. */
+/** Refuses an operand that looks like a mistyped word. Each command refuses other wrong operands itself. */
 function refuseMistypedOperand(name: string, command: Command, words: readonly string[]): void {
   const { options = {} } = command;
   const choices = actionWords(command);

@@ -9,7 +9,7 @@ import { askDaemon } from "./ask-daemon.ts";
 import { warn } from "./release-wait.ts";
 import { UsageError } from "./usage-error.ts";
 
-/** The command fails after this time. The request has all configs and secrets, which a slow line has to carry. */
+/** The time after which the command fails. The request has all configs and secrets, which a slow line has to carry. */
 const REQUEST_MS_MAX = 300_000;
 const UNCHANGED = "No service has changed.";
 
@@ -54,7 +54,7 @@ export class Ending {
   }
 }
 
-/** Rejects with an InvalidParameterError if the cluster has refused the request. */
+/** Sends a request about releases. Rejects with an InvalidParameterError if the cluster has refused it. */
 export async function askAboutReleases(
   host: string | undefined,
   path: string,
@@ -68,7 +68,7 @@ export async function askAboutReleases(
   }
 }
 
-/** `what` is refused, as "the file". */
+/** Returns the plan, or throws its refusals. `what` names the refused thing, as "the file". */
 export function withoutRefusals(plan: PlanAnswer, what: string): PlanAnswer {
   if (plan.Refusals.length === 0) return plan;
   // A renamed service meets the ports and host names of its earlier self.
@@ -81,12 +81,12 @@ export function withoutRefusals(plan: PlanAnswer, what: string): PlanAnswer {
   );
 }
 
-/** As "ada@laptop". The manager cannot tell, because colleagues often log in as the same user. */
+/** The user who deploys, as "ada@laptop". The manager cannot tell, because colleagues often log in as the same user. */
 export function ownUser(): string {
   return `${process.env["SUDO_USER"] || userName()}@${hostname()}`;
 }
 
-/** A container's user may have no name. */
+/** The name of this process' user. A container's user may have no name. */
 function userName(): string {
   try {
     return userInfo().username;

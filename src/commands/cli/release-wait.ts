@@ -20,11 +20,11 @@ import { failureReport, isReturning } from "./failure-text.ts";
 import { describeNamed, EXIT } from "./reports/why-text.ts";
 import { awaitVerdict, type Wait } from "./reports/why-wait.ts";
 
-/** The pause between two questions is a multiple of an answer's time, so a large stack does not keep the manager busy. */
+/** The pause between two questions, as a multiple of an answer's time. So a large stack does not keep the manager busy. */
 const PAUSE_FACTOR = 4;
 const PAUSE_MS_MIN = 250;
 const PAUSE_MS_MAX = 1_000;
-/** A service that a good release has not written may crash while another one restarts. It gets this long to recover. */
+/** The time to recover for a service that a good release has not written. It may crash while another one restarts. */
 const RECOVERY_MS_MAX = 60_000;
 
 export interface ReleaseWait {
@@ -49,12 +49,12 @@ export interface Outcome {
 
 interface State {
   readonly why: WhyAnswer;
-  /** The newest comes first. */
+  /** The stack's releases, the newest first. */
   readonly releases: readonly ReleaseAnswer[];
   readonly own: ReleaseAnswer | undefined;
 }
 
-/** Resolves with the exit status. `name` is the command's, as "weft deploy". */
+/** Shows a release's progress and its result, and resolves with the exit status. `name` is the command's, as "weft deploy". */
 export async function followRelease(
   name: string,
   host: string | undefined,
@@ -78,7 +78,10 @@ export async function followRelease(
   return status;
 }
 
-/** The leader judges the release. After a good one, `weft why` decides the exit status, because it also sees routes and nodes. */
+/**
+ * Waits for the release's outcome. The leader judges the release. After a good one, `weft why` decides the exit status,
+ * because it also sees routes and nodes.
+ */
 export async function awaitRelease(wait: ReleaseWait): Promise<Outcome> {
   const { stack, committed, clock } = wait;
   const endMs = clock.monotonic() + wait.limitMs;
@@ -113,7 +116,7 @@ export async function awaitRelease(wait: ReleaseWait): Promise<Outcome> {
   return later.releases[0] === later.own ? { ...report, status, reason } : replaced(wait, later);
 }
 
-/** Undefined unless only services that the release has not written keep the command waiting, each with a problem. */
+/** The reason to end the wait, if only services that the release has not written keep it up, each with a problem. */
 function otherProblems({ Release, Services }: CommitAnswer, why: WhyAnswer): string | undefined {
   const awaited = why.Services.filter(({ Deploy }) => Deploy === "pending");
   const isOther = ({ Name, Causes }: WhyService) =>
@@ -133,7 +136,7 @@ function replaced({ committed, stack }: ReleaseWait, { own, releases: [last] }: 
   return { status: EXIT.wrong, lines, reason: "the release was replaced" };
 }
 
-/** Waits for the undo too, so that the old version serves when the command ends. */
+/** The outcome of a failed release. It waits for the undo too, so that the old version serves when the command ends. */
 async function failed(wait: ReleaseWait, endMs: number, own: ReleaseAnswer): Promise<Outcome> {
   const isLast = ({ releases }: State) => releases[0]?.Number === own.Number;
   const isOver = (state: State) => !isLast(state) || !state.why.Services.some(isReturning);
@@ -142,7 +145,10 @@ async function failed(wait: ReleaseWait, endMs: number, own: ReleaseAnswer): Pro
   return { status: EXIT.wrong, lines, reason: "the release has failed" };
 }
 
-/** Outlasts a restart of the daemon and an election. Rejects if no question has had an answer in time. */
+/**
+ * Asks until the state is final, or the time is over. It outlasts a restart of the daemon and an election. Rejects if no
+ * question has had an answer in time.
+ */
 async function awaitState(
   wait: ReleaseWait,
   endMs: number,
@@ -176,7 +182,10 @@ async function askState(wait: ReleaseWait): Promise<State> {
   return { releases, own, why: releases.length === 0 ? NOTHING : await askWhy(wait) };
 }
 
-/** Leaves out the services that the files lack, and the finished work that a rollback does not repeat. */
+/**
+ * Asks `weft why` about the stack. It leaves out the services that the files lack, and the finished work that a rollback
+ * does not repeat.
+ */
 async function askWhy({ ask, stack, committed }: ReleaseWait): Promise<WhyAnswer> {
   const why = (await ask(`/weft/why?name=${encodeURIComponent(stack)}`)) as WhyAnswer;
   const others = committed.Services.filter(
@@ -197,7 +206,7 @@ function linesOf(
   ];
 }
 
-/** A failure here must not change the verdict. */
+/** Prints the stack's addresses. A failure here must not change the verdict. */
 async function printAddresses(name: string, host: string | undefined, stack: string) {
   try {
     const addresses = (await askDaemon(

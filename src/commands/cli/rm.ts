@@ -31,7 +31,7 @@ const OPTIONS = {
   host: MANAGER_HOST_OPTION,
 } as const satisfies OptionTable;
 
-/** The command fails if tasks still run after this time. */
+/** The time for the tasks to stop. The command fails if some still run after it. */
 const STOP_MS_MAX = 10 * 60_000;
 const POLL_MS = 250;
 

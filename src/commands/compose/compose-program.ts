@@ -6,9 +6,9 @@ import { CannotRunError, type ProgramInit, runProgram } from "../../base/process
 import { OLDEST_CLI } from "./docker-cli.ts";
 import { parseProject } from "./escapes.ts";
 
-/** Compose is ended after this time. An `include` may fetch a repository. */
+/** The time after which Compose is ended. An `include` may fetch a repository. */
 const DEADLINE_MS = 300_000;
-/** Earlier versions fail a build for the manager's platform. */
+/** The oldest version of Compose. Earlier versions fail a build for the manager's platform. */
 const OLDEST = { major: 2, minor: 22 } as const;
 const INSTALL = `Install the package docker-compose-plugin from Docker's repository, or your system's Compose ${OLDEST.major}.${OLDEST.minor} or later`;
 
@@ -17,7 +17,10 @@ const PROGRAMS = [["docker", "compose"], ["docker-compose"]] as const;
 
 export interface ComposeProgram {
   readonly command: (typeof PROGRAMS)[number];
-  /** Older CLIs and versions of Compose ask the daemon at each start. With a context over SSH, that costs a login. */
+  /**
+   * The environment for Compose. Older CLIs and versions of Compose ask the daemon at each start. With a context over SSH,
+   * that costs a login.
+   */
   readonly environment: NodeJS.ProcessEnv;
 }
 
@@ -52,13 +55,13 @@ export const dockerCliText = onceForEach((environment: NodeJS.ProcessEnv) =>
   outputOf("docker", ["--version"], environment),
 );
 
-/** Without a CLI on this host, the stack has to suit the oldest one. */
+/** The major version of Docker's CLI. Without a CLI on this host, the stack has to suit the oldest one. */
 export async function dockerCliVersion(environment: NodeJS.ProcessEnv): Promise<number> {
   const text = (await dockerCliText(environment)) ?? "";
   return Number(/^Docker version (\d+)\./.exec(text)?.[1] ?? OLDEST_CLI);
 }
 
-/** Undefined if the program is missing, and empty if it fails. */
+/** The program's output. Undefined if the program is missing, and empty if it fails. */
 async function outputOf(
   program: string,
   args: readonly string[],
@@ -87,7 +90,7 @@ type ConfigInit = Pick<ProgramInit, "environment"> & {
   readonly isLenient?: boolean;
 };
 
-/** `input`: the file `-`. `warnings`: Compose's own, as for an unset variable. */
+/** Reads the project with Compose. `input`: the file `-`. `warnings`: Compose's own, as for an unset variable. */
 export async function readProject(
   program: ComposeProgram,
   options: ComposeOptions,
@@ -132,7 +135,10 @@ async function runConfig(
   return { stdout, stderr };
 }
 
-/** Compose does not print the variables behind secrets. It does print those of a service, from the same `.env`. */
+/**
+ * Reads the values of these variables. Compose does not print the variables behind secrets. It does print those of a
+ * service, from the same `.env`.
+ */
 export async function readVariables(
   program: ComposeProgram,
   options: ComposeOptions,

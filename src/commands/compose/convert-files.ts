@@ -43,10 +43,10 @@ export interface FilesInit {
 export interface ConvertedFiles extends Omit<Conversion, "files"> {
   /** The contents of configs and secrets that the stack reads, by path. */
   readonly files: ReadonlyMap<string, string | Buffer>;
-  /** As Compose has printed it. */
+  /** The project as Compose has printed it. */
   readonly project: Json;
   readonly stackName: string;
-  /** Compose's own, as for an unset variable. */
+  /** Compose's own warnings, as for an unset variable. */
   readonly warnings: string;
   readonly paths: readonly OwnPath[];
   /** The absolute paths that Compose would create. */
@@ -97,7 +97,7 @@ export async function convertFiles(init: FilesInit): Promise<ConvertedFiles> {
   };
 }
 
-/** Compose leaves out a secret that no service mounts. */
+/** The secrets that the files declare. Compose leaves out a secret that no service mounts. */
 async function declaredSecrets(
   project: Json,
   { compose, options, input }: FilesInit,

@@ -14,7 +14,7 @@ import { serviceOf } from "./service.ts";
 export interface ConversionInit {
   /** The major version of the CLI that will deploy the stack. */
   readonly cliVersion: number;
-  /** By default the name of the project. */
+  /** The stack's name, by default that of the project. */
   readonly stackName?: string | undefined;
   readonly contentDirectory?: ContentDirectory | undefined;
 }

@@ -19,7 +19,7 @@ export function becomesJob(service: Section, awaited: Awaited): boolean {
   );
 }
 
-/** Without the labels. */
+/** The service's `deploy`, without the labels. */
 export function deployOf(service: Section, awaited: Awaited): Json {
   const deploy = service.section("deploy");
   const given = deploy.text("mode") ?? "replicated";

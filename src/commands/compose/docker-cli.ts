@@ -5,7 +5,7 @@ import type { Section } from "./section.ts";
 /** The oldest CLI that can deploy a converted project. Earlier ones have no jobs. */
 export const OLDEST_CLI = 23;
 
-/** The first major version in which every release has the feature, and the format that it needs. */
+/** For each feature, the first major version in which every release has the feature, and the format that it needs. */
 const FEATURES = {
   start_interval: { cli: 25, format: 12 },
   driver_opts: { cli: 28, format: 13 },

@@ -4,15 +4,18 @@ import { basename, dirname, join, posix } from "node:path";
 import { SystemError } from "../../base/errors.ts";
 import { CannotRunError, runProgram } from "../../base/process/program.ts";
 
-/** Git is ended after this time. */
+/** The time after which Git is ended. */
 const GIT_MS_MAX = 120_000;
 const SUBMODULE_MODE = "160000";
-/** Root may deploy another user's clone. Without its monitor, that clone's settings run no program here. */
+/**
+ * Git's settings for each call. Root may deploy another user's clone. Without its monitor, that clone's settings run no
+ * program here.
+ */
 const SETTINGS = ["-c", "safe.directory=*", "-c", "core.fsmonitor=false"];
 
-/** The paths are relative to the directory. */
+/** The files that Git tracks in a directory. The paths are relative to it. */
 export interface Tracked {
-  /** With the files of submodules. */
+  /** The tracked files, with those of submodules. */
   readonly files: readonly string[];
   /** The submodules that are not checked out. */
   readonly absent: readonly string[];

@@ -5,12 +5,12 @@ import { hostsOfCheck, namesOfService } from "./host-names.ts";
 import type { Project } from "./project.ts";
 import type { Section } from "./section.ts";
 
-/** Failed checks do not count in this time. The first check that passes ends it. */
+/** The start period, in which failed checks do not count. The first check that passes ends it. */
 const START_PERIOD = "24h";
 
 const KEYS = ["test", "interval", "timeout", "retries", "start_period"];
 
-/** `isRestarted`: whether a task that has failed gets a successor. */
+/** The service's health check in the stack. `isRestarted`: whether a task that has failed gets a successor. */
 export function healthcheckOf(
   project: Project,
   key: string,
@@ -46,7 +46,10 @@ function isDisabled(check: Section): boolean {
   return check.flag("disable") === true || check.texts("test")?.[0] === "NONE";
 }
 
-/** Compose never ends a slow start. A period without a test applies to the image's own check. */
+/**
+ * The start period of the service's check. Compose never ends a slow start. A period without a test applies to the image's
+ * own check.
+ */
 function startPeriodOf(service: Section, check: Section): Json {
   const own = check.text("start_period");
   // Such a file is written for a cluster. Its updates must notice a task that never becomes healthy.
@@ -67,7 +70,10 @@ function startPeriodOf(service: Section, check: Section): Json {
   return { start_period: START_PERIOD };
 }
 
-/** Compose starts a dependent service before this one is healthy, so a check can ask it. */
+/**
+ * Reports a health check that asks a dependent service. Compose starts a dependent service before this one is healthy, so
+ * a check can ask it.
+ */
 function examineCircle(project: Project, key: string, service: Section): void {
   for (const asked of servicesAsked(project, key, service)) {
     const needed = new Set([asked]);

@@ -3,7 +3,7 @@ import type { Project } from "./project.ts";
 import type { Section } from "./section.ts";
 
 const WORD = /[\w.-]+/g;
-/** The text around a word is examined up to this length. */
+/** The length of the text around a word that is examined. */
 const CONTEXT_LENGTH = 200;
 
 /** The text before a host's name. */
@@ -24,7 +24,7 @@ const VARIABLE = /\$(?:\{(\w+)(?::?[-=]([^{}]*)|:[^{}]*)?\}|(\w+))/g;
 
 /** The limit of a DNS label. */
 export const HOSTNAME_LENGTH_MAX = 63;
-/** A global service or a job has its node's ID in the place of a replica's number. */
+/** The length of a slot in a host name. A global service or a job has its node's ID in the place of a replica's number. */
 const SLOT_LENGTHS = { number: 4, nodeID: 25 } as const;
 
 /** The words whose surrounding text shows that they name a host, in lower case. */

@@ -10,7 +10,7 @@ import { compact, type Section } from "./section.ts";
 
 const BRIDGE_OPTION = "com.docker.network.bridge.";
 const BINDING_OPTION = `${BRIDGE_OPTION}host_binding_ipv4`;
-/** Their containers have an address in the LAN, and the Engine publishes no ports for them. */
+/** The drivers whose containers have an address in the LAN. The Engine publishes no ports for them. */
 const LAN_DRIVERS = ["macvlan", "ipvlan"];
 
 export interface Attachments {

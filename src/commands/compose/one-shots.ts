@@ -5,7 +5,7 @@ import type { Project } from "./project.ts";
 import type { Section } from "./section.ts";
 import { awaitedOf } from "./start-order.ts";
 
-/** Programs that run once nearly always have one of these. */
+/** The keys of which a program that runs once nearly always has one. */
 const OWN_PROGRAM_KEYS = ["command", "entrypoint", "build"];
 
 const CHOICE = 'Write restart: "no" for a program that runs once, or unless-stopped for a server';
@@ -15,7 +15,7 @@ export function hostsInUse({ services }: Project): ReadonlySet<string> {
   return new Set([...services.values()].flatMap(hostsOfProgram));
 }
 
-/** For a service that is no job. */
+/** Reports the restart policy of a service that is no job. */
 export function examineRestart(
   project: Project,
   key: string,

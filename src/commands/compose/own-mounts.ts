@@ -11,7 +11,7 @@ export interface Probed {
   readonly nameOf: (path: string) => string | undefined;
 }
 
-/** Its bind mounts, and the mounts of volumes that bind a directory. */
+/** The project's bind mounts, and the mounts of volumes that bind a directory. */
 export function hostMountsOf(project: Json): readonly Omit<OwnMount, "name" | "found">[] {
   return Object.entries(recordOf(project["services"])).flatMap(([service, definition]) =>
     listOf(recordOf(definition)["volumes"])

@@ -9,19 +9,19 @@ import { PACK_BYTES_MAX, type PackEntry } from "../../shared/cluster/tasks/packs
 import type { Layout } from "../../shared/cluster/volumes/project-mounts.ts";
 import { trackedIn } from "./git-files.ts";
 
-/** A project that would send more is refused. */
+/** The number of files that a project may send. */
 export const FILES_MAX = 1_000;
-/** The count of the files that are not sent ends here. */
+/** The number up to which the files that are not sent are counted. */
 export const COUNTED_MAX = 10_000;
-/** Git LFS leaves such a text in the place of a file that it has not fetched. */
+/** The text that Git LFS leaves in the place of a file that it has not fetched. */
 const LFS_POINTER = /^version https:\/\/git-lfs\.github\.com\/spec\/v1\r?\noid sha256:/;
 const LFS_POINTER_BYTES_MAX = 1_024;
-/** They only make Git keep a directory. PostgreSQL refuses a directory that has one. */
+/** The files that only make Git keep a directory. PostgreSQL refuses a directory that has one. */
 const MARKERS = [".gitkeep", ".keep", ".gitignore"];
-/** macOS puts it into each directory that its Finder has shown. */
+/** The file that macOS puts into each directory that its Finder has shown. */
 const FINDER_FILE = ".DS_Store";
 
-/** Symbolic links are followed, as a bind mount does. */
+/** The kind of thing at a path. Symbolic links are followed, as a bind mount does. */
 export type Found = "missing" | "directory" | "other" | "tracked file" | "untracked file";
 
 export interface Tree {
@@ -51,13 +51,16 @@ export async function isLFSPointer(path: string): Promise<boolean> {
   return LFS_POINTER.test(await readFile(path, "latin1"));
 }
 
-/** `name`: the path in the message. */
+/** Refuses a file that is only a pointer of Git LFS. `name` is its path in the message. */
 async function refuseLFSPointer(path: string, name: string): Promise<void> {
   if (await isLFSPointer(path))
     throw new InvalidParameterError(`${name} is only a pointer of Git LFS. Run 'git lfs pull'`);
 }
 
-/** Docker's CLI reads the files of configs and secrets, so no `TreeReader` sees them. */
+/**
+ * Refuses pointers of Git LFS among the configs and secrets. Docker's CLI reads the files of configs and secrets, so no
+ * `TreeReader` sees them.
+ */
 export async function refusePointerPayloads({ configs, secrets }: Json): Promise<void> {
   const payloads = [configs, secrets].flatMap((each) => Object.values(recordOf(each)));
   for (const path of payloads.flatMap((each) => stringOf(recordOf(each)["file"]) ?? []))

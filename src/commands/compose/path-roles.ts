@@ -8,9 +8,9 @@ export interface OwnMount {
   readonly service: string;
   readonly target: string;
   readonly isReadOnly: boolean;
-  /** As `./data` or `~/data`. It is the same in each clone of the project. */
+  /** The path as the user knows it, as `./data` or `~/data`. It is the same in each clone of the project. */
   readonly name: string;
-  /** Absolute. */
+  /** The absolute path. */
   readonly source: string;
   readonly found: Found;
   /** The mount has `create_host_path: false`. */

@@ -10,7 +10,7 @@ export function filesLine({ files, envFiles }: Pick<ReadFiles, "files" | "envFil
   return `Files: ${[...names, ...envFiles].join(", ")}`;
 }
 
-/** As "the volume shop_data-3fa2c1, new; it gets 2 tracked files". */
+/** Says what a path becomes, as "the volume shop_data-3fa2c1, new; it gets 2 tracked files". */
 export function choiceText({ sent, isSecret, untracked, volume }: OwnPath, isNew = false): string {
   if (volume === undefined) {
     const named = untracked[0] === "." ? "it" : shortList(untracked);
@@ -38,7 +38,7 @@ export function othersText(name: string, others: readonly string[]): string {
   return `${name} has ${count(others.length, "file")} that Git does not track: ${shortList(others)}`;
 }
 
-/** `weft compose convert` cannot know whether the volume exists. */
+/** The finding about a path. `weft compose convert` cannot know whether the volume exists. */
 export function pathFinding(path: OwnPath): Finding {
   const { name, volume } = path;
   const text = `It becomes ${choiceText(path)}`;

@@ -12,17 +12,17 @@ const SHARED = "Its addresses would apply to another port too. Give each its own
 
 interface Port {
   readonly target: number | undefined;
-  /** Undefined if the cluster chooses it. */
+  /** The published port. Undefined if the cluster chooses it. */
   readonly published: number | undefined;
   readonly protocol: string;
   readonly mode: string;
-  /** Entries that differ only in their address are one port. */
+  /** The host's addresses of the port. Entries that differ only in their address are one port. */
   readonly addresses: Set<string>;
   readonly from: Section;
 }
 
 export interface PortsInit {
-  /** For ports without an address. */
+  /** The address of ports that name none. */
   readonly defaultAddress: string | undefined;
   /** The mesh's ports that earlier services have, as `80/tcp`. This service's are added. */
   readonly taken: Set<string>;
@@ -78,14 +78,14 @@ function readPorts(service: Section, defaultAddress: string | undefined): readon
   return [...ports.values()];
 }
 
-/** Compose takes any free port of a range that has one target. */
+/** The published port of an entry. Compose takes any free port of a range that has one target. */
 function publishedOf(port: Section): number | undefined {
   const [first, last] = port.text("published")?.split("-") ?? [];
   if (last !== undefined) port.noteWhole(`All tasks share port ${first}, the range's first`);
   return Number(first) || undefined;
 }
 
-/** Lists the port if it is left out, or has fewer addresses than in the file. */
+/** Whether the stack can publish the port. It lists the port if it is left out, or has fewer addresses than in the file. */
 function isPublishable(port: Port, narrowest: Port, taken: Set<string>): boolean {
   const { published, protocol, mode, from } = port;
   if (!covers(port, narrowest)) {

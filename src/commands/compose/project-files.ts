@@ -24,9 +24,9 @@ export interface OwnPath {
   readonly isSecret: boolean;
   /** The sent files that Git does not track. */
   readonly untracked: readonly string[];
-  /** Absent if the path is read-only. */
+  /** The volume that replaces the path. Absent if the path is read-only. */
   readonly volume?: {
-    /** In the cluster. */
+    /** The volume's name in the cluster. */
     readonly name: string;
     /** The files in the directory that are not sent. */
     readonly others: readonly string[];
@@ -38,7 +38,7 @@ export interface OwnPath {
 }
 
 export interface ProjectFiles {
-  /** As Compose would print it with these mounts. */
+  /** The project as Compose would print it with these mounts. */
   readonly project: Json;
   readonly paths: readonly OwnPath[];
   /** The parts of packs, by their paths. They have to be written before the deployment. */
@@ -47,7 +47,7 @@ export interface ProjectFiles {
 }
 
 export interface ProjectFilesInit extends PlacesInit {
-  /** Gets the parts. Without it, only single files can be sent. */
+  /** The directory that gets the parts. Without it, only single files can be sent. */
   readonly directory: string | undefined;
 }
 
@@ -80,7 +80,10 @@ export async function withProjectFiles(
   return { project: draft.project(), parts: draft.parts, paths, refused };
 }
 
-/** Anyone with access to the cluster can read a config. Git's files are known to the team already. */
+/**
+ * Whether the files travel as a config or as a secret. Anyone with access to the cluster can read a config. Git's files
+ * are known to the team already.
+ */
 function payloadKindOf({ owner, untracked }: Bundle): PayloadKind {
   return owner === undefined && untracked.length === 0 ? "config" : "secret";
 }
@@ -93,7 +96,10 @@ function isSingle({ files, volume }: Place): boolean {
   return bytes > 0 && bytes <= PAYLOAD_BYTES_MAX[payloadKindOf(files)];
 }
 
-/** A rollback keeps the present value of a secret, but returns a pack. Only a private file outside Git is like a password. */
+/**
+ * Whether a secret has to travel in a pack, so that a rollback returns it. A rollback keeps the present value of a secret,
+ * but returns a pack. Only a private file outside Git is like a password.
+ */
 function mustReturn({ files, volume }: Place): boolean {
   const isPassword = files.owner !== undefined && files.untracked.length > 0;
   return volume === undefined && payloadKindOf(files) === "secret" && !isPassword;
@@ -136,7 +142,10 @@ class Draft {
     return { ...this.#project, ...this.#objects };
   }
 
-  /** The service also gets the volumes of the directories in this one, unless it mounts something else there. */
+  /**
+   * Replaces one mount. The service also gets the volumes of the directories in this one, unless it mounts something else
+   * there.
+   */
   replace(mount: OwnMount, place: Place, all: readonly Place[]): void {
     const { service, target } = mount;
     const others = this.#list(service, "volumes").filter((it) => it["target"] !== target);
@@ -196,7 +205,10 @@ class Draft {
     }
   }
 
-  /** A private file belongs to the service's user if that is a number, and otherwise keeps its owner as in Compose. */
+  /**
+   * Sends the files of a place. A private file belongs to the service's user if that is a number, and otherwise keeps its
+   * owner as in Compose.
+   */
   #send(
     service: string,
     bundle: Bundle,

@@ -16,7 +16,7 @@ import { type OwnMount, pathIn } from "./path-roles.ts";
 
 /** A volume that a node has, or that a service of the stack mounts. */
 export interface KnownVolume {
-  /** True also if its node cannot tell. */
+  /** Whether the volume has files. It is true also if its node cannot tell. */
   readonly hasFiles: boolean;
   /** The labels in the services' mounts. Absent if none mounts it. */
   readonly labels?: Labels;
@@ -24,7 +24,7 @@ export interface KnownVolume {
 
 export interface PlacesInit {
   readonly stack: string;
-  /** By name. */
+  /** The known volumes, by name. */
   readonly volumes: ReadonlyMap<string, KnownVolume>;
   /** Whether a volume without files gets those that Git does not track. */
   readonly copiesUntracked: boolean;
@@ -43,7 +43,7 @@ export interface Bundle {
   readonly untracked: readonly string[];
 }
 
-/** One for each source. */
+/** One source of mounts, with the files that it sends. */
 export interface Place extends Path {
   readonly files: Bundle;
   readonly volume?: {
@@ -52,17 +52,17 @@ export interface Place extends Path {
     readonly labels: Labels;
     /** The files that Git does not track. */
     readonly others: readonly string[];
-    /** Present if the volume begins with them. */
+    /** The untracked files, if the volume begins with them. */
     readonly first?: Bundle;
   };
 }
 
 const NAME_LENGTH_MAX = 64;
 const HASH_LENGTH = 6;
-/** As ".20". */
+/** The length of a part's suffix, as ".20". */
 const PART_SUFFIX_LENGTH = 3;
 
-/** As "init.sql-3fa2c1". The hash keeps paths of one name apart, and from the project's own objects. */
+/** The key of a path, as "init.sql-3fa2c1". The hash keeps paths of one name apart, and from the project's own objects. */
 function keyOf(path: string, stack: string, purpose = ""): string {
   const room = NAME_LENGTH_MAX - `${stack}_-`.length - HASH_LENGTH - PART_SUFFIX_LENGTH;
   const name = posix.basename(path).replaceAll(/[^\w.-]/g, "-");
@@ -160,7 +160,10 @@ async function volumePlace(
   };
 }
 
-/** `isWhole`: the volume begins with all files. Otherwise the directories of a local database would be in its way. */
+/**
+ * The directories that a volume begins with. `isWhole`: the volume begins with all files. Otherwise the directories of a
+ * local database would be in its way.
+ */
 function layoutOf({ name }: Path, tree: Tree, isWhole: boolean): string | undefined {
   const directories = tree.directories.filter(({ isSent }) => isSent || isWhole);
   if (directories.length > FILES_MAX)

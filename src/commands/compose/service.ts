@@ -24,7 +24,7 @@ const UNCHANGED = [
   ..."cap_add cap_drop credential_spec dns dns_search init isolation read_only".split(" "),
   ..."stdin_open stop_grace_period stop_signal sysctls tty user working_dir".split(" "),
 ];
-/** Compose has applied these already. */
+/** The keys that Compose has applied already. */
 const APPLIED = ["env_file", "extends", "label_file", "profiles"];
 /** The labels of Traefik and of caddy-docker-proxy. */
 const PROXY_LABEL = /^(?:traefik\.|caddy(?:_\d+)?(?:\.|$))/;
@@ -98,7 +98,7 @@ function examine(service: Section, key: string): void {
   }
 }
 
-/** In the host's network, a container has the host's name. */
+/** The service's host name. In the host's network, a container has the host's name. */
 function hostnameOf(
   service: Section,
   { stack, key }: ServiceInit,
@@ -134,7 +134,10 @@ function imageOf(project: Project, key: string, service: Section): string {
   return service.text("image") ?? `${project.name}-${key}`;
 }
 
-/** In a stack, an empty entrypoint means the image's. The Engine takes one empty word for no entrypoint. */
+/**
+ * The service's entrypoint and command. In a stack, an empty entrypoint means the image's. The Engine takes one empty word
+ * for no entrypoint.
+ */
 function commandOf(service: Section): Json {
   const [entrypoint, command = []] = [service.texts("entrypoint"), service.texts("command")];
   if (entrypoint?.length !== 0) return { entrypoint, command };
@@ -154,14 +157,14 @@ function environmentOf(service: Section): Json {
   return withTemplates(variables, asVariable);
 }
 
-/** Older CLIs read only `NAME:ADDRESS`. Older versions of Compose write a mapping. */
+/** The service's extra hosts. Older CLIs read only `NAME:ADDRESS`. Older versions of Compose write a mapping. */
 function extraHostsOf(service: Section): readonly string[] {
   const entries = Object.entries(service.mapping("extra_hosts") ?? {});
   const hosts = service.texts("extra_hosts") ?? entries.map((entry) => entry.join("="));
   return hosts.map((host) => host.replace("=", ":"));
 }
 
-/** Compose leaves out limits of 0, and a stack needs both. */
+/** The service's ulimits. Compose leaves out limits of 0, and a stack needs both. */
 function ulimitsOf(service: Section): Json {
   const limits = Object.entries(service.mapping("ulimits") ?? {});
   const complete = (limit: unknown) => (isRecord(limit) ? { soft: 0, hard: 0, ...limit } : limit);
@@ -180,7 +183,10 @@ function publishedOf(service: Section, { attachments, takenPorts }: ServiceInit)
   return { ports: [], labels: {} };
 }
 
-/** A label that is made from keys wins, so that none opens a port wider than its address. */
+/**
+ * Merges the file's labels with the made ones. A label that is made from keys wins, so that none opens a port wider than
+ * its address.
+ */
 function withOwnLabels(parent: Section, made: Labels): Json {
   const own = parent.labels();
   for (const [name, value] of Object.entries(made)) {

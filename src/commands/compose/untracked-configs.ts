@@ -7,7 +7,7 @@ import { type Json, listOf, recordOf, stringOf } from "../../base/data/decode.ts
 import { examine } from "./own-paths.ts";
 import type { OwnMount } from "./path-roles.ts";
 
-/** `directory`: the project's. */
+/** Replaces the untracked configs. `directory` is the project's. */
 export async function withoutUntrackedConfigs(
   project: Json,
   directory: string,

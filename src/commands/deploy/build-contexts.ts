@@ -30,7 +30,10 @@ export async function refuseIncompleteContexts({ services }: Json): Promise<void
   }
 }
 
-/** A pattern of `.dockerignore` also covers the paths below its matches, and the last one that matches counts. */
+/**
+ * Returns a function that says whether a build uses a path. A pattern of `.dockerignore` also covers the paths below its
+ * matches, and the last one that matches counts.
+ */
 function usedIn(context: string): (path: string) => boolean {
   const lines = readIfPresent(join(context, ".dockerignore"))?.split("\n") ?? [];
   const patterns = lines.map((line) => line.trim()).filter((line) => /^[^#]/.test(line));

@@ -25,16 +25,16 @@ export interface BuiltImage {
   readonly stackKey: string;
   /** The key of the service whose `build` makes the image. That is another one if this service only names its image. */
   readonly builder: string;
-  /** Only this deploy gives this name. */
+  /** The image's name, which only this deploy gives. */
   readonly name: string;
 }
 
 export interface Build {
   readonly compose: ComposeProgram;
   readonly options: ComposeOptions;
-  /** The project's. It has `.env`, which can have the secrets of a build. */
+  /** The project's directory. It has `.env`, which can have the secrets of a build. */
   readonly directory: string;
-  /** As Compose has printed it. */
+  /** The project as Compose has printed it. */
   readonly project: Json;
   readonly images: readonly BuiltImage[];
 }
@@ -45,7 +45,7 @@ export interface BuildFlags {
   readonly "no-cache": boolean;
 }
 
-/** These settings count before those of the user's shell and `.env`. */
+/** The variables of a build. They count before those of the user's shell and `.env`. */
 const ENVIRONMENT = {
   // Without a platform, the Engine builds for its own.
   DOCKER_DEFAULT_PLATFORM: "",
@@ -105,7 +105,7 @@ export function withBuiltImages(stack: Json, images: readonly BuiltImage[]): Jso
   return { ...stack, services: Object.fromEntries(services) };
 }
 
-/** Compose prints its progress on standard error. */
+/** Builds the images. Compose prints its progress on standard error. */
 export async function buildImages(
   build: Build,
   flags: BuildFlags,

@@ -14,7 +14,7 @@ const NOT_PULLED = "  An image that is not built or pulled yet may add a volume 
 export interface ClusterDataInit {
   /** Makes a GET request to the manager. */
   readonly ask: (path: string) => Promise<unknown>;
-  /** With it, the manager's Engine pulls the images that it lacks. Only an image shows its `VOLUME`. */
+  /** Lets the manager's Engine pull the images that it lacks. Only an image shows its `VOLUME`. */
   readonly pull?:
     | {
         readonly image: (name: string, login: string) => Promise<unknown>;
@@ -29,7 +29,7 @@ export interface PlannedSource extends Source {
   readonly dataLines: readonly string[];
 }
 
-/** Throws if the deploy would start a service without its data. */
+/** The deploy with its volumes. Throws if the deploy would start a service without its data. */
 export async function withPlannedData(
   source: Source,
   init: ClusterDataInit,
@@ -73,7 +73,7 @@ async function readClusterData(
   };
 }
 
-/** Undefined if the manager's Engine does not get the image. */
+/** The paths of the image's `VOLUME`. Undefined if the manager's Engine does not get the image. */
 async function volumesOf(
   image: string,
   login: string,

@@ -33,7 +33,7 @@ export interface ClusterData {
 
 export interface DataPlan {
   readonly services: readonly Json[];
-  /** One for each choice. */
+  /** One line for each choice. */
   readonly lines: readonly string[];
 }
 
@@ -72,7 +72,7 @@ function nameOf({ Name }: Json): string {
   return stringOf(Name) ?? "";
 }
 
-/** Without the image, the service keeps the volumes that it has. */
+/** The paths of the `VOLUME` of the service's image. Without the image, the service keeps the volumes that it has. */
 function imageVolumesOf(
   spec: Json,
   { imageVolumes, anonymous, stored }: ClusterData,
@@ -120,7 +120,7 @@ function unnamedLines(
   });
 }
 
-/** A deploy must not put an empty volume in the place of data, or take the project's files from a service. */
+/** The refusal of a deploy that would put an empty volume in the place of data, or take the project's files from a service. */
 function refusalOf(
   { name, volume }: OwnPath,
   isNew: (volume: string) => boolean,

@@ -9,7 +9,7 @@ import type {
   PlannedService,
 } from "../../manager/releases/plan-answer.ts";
 
-/** `unbuilt`: the services whose images a dry run has not built. */
+/** The lines of a plan. `unbuilt`: the services whose images a dry run has not built. */
 export function planLines(
   { Services, Others }: Pick<PlanAnswer, "Services" | "Others">,
   unbuilt: ReadonlySet<string> = new Set(),
@@ -28,10 +28,13 @@ export function releaseLine({ Release, IsNew }: CommitAnswer): string {
   return IsNew ? `Release ${Release}` : `Nothing has changed since release ${Release}.`;
 }
 
-/** The converter gives these settings other defaults than `docker stack deploy` does. */
+/** The settings to which the converter gives other defaults than `docker stack deploy` does. */
 const CONVERTED_DEFAULTS = new Set(["restart_policy", "healthcheck"]);
 
-/** For the first release of a converted file. The cluster does not record which command has deployed its services so far. */
+/**
+ * The warning for the first release of a converted file. The cluster does not record which command has deployed its
+ * services so far.
+ */
 export function conversionWarning(services: readonly PlannedService[]): string {
   if (!services.some(({ Fields = [] }) => Fields.some((field) => CONVERTED_DEFAULTS.has(field))))
     return "";
@@ -97,7 +100,7 @@ export function progressLines(services: readonly WhyService[], failed?: string):
   );
 }
 
-/** An error may go on with its way out. Only the final report prints that. */
+/** The problem's first sentence. An error may go on with its way out, which only the final report prints. */
 export function firstSentence(problem: string): string {
   return problem.split(/\. (?=[A-Z])/, 1)[0] ?? "";
 }

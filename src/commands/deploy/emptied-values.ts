@@ -6,11 +6,11 @@ import { asVariable } from "../compose/escapes.ts";
 import { containerIn } from "./written-services.ts";
 
 const UNSET = /The \\?"(\w+)\\?" variable is not set/g;
-/** A second reading gives each unset variable a number from here on. Ports and sizes accept a number too. */
+/** The first of the numbers that a second reading gives the unset variables. Ports and sizes accept a number too. */
 const FIRST_MARK = 59_301;
 
 export interface EmptiedInit {
-  /** As Compose has printed it, with its warnings. */
+  /** The project as Compose has printed it, with its warnings. */
   readonly project: Json;
   readonly warnings: string;
   /** Reads the project again with these variables. */
@@ -76,7 +76,10 @@ function interpolatedIn(
     });
 }
 
-/** Compose prints null for `environment: [TOKEN]` if that variable is not set. */
+/**
+ * The unset variables that the service takes from the environment. Compose prints null for `environment: [TOKEN]` if that
+ * variable is not set.
+ */
 function passedOnIn({ environment }: Json, stored: Json): readonly string[] {
   const texts = storedTextsOf(stored);
   const hasValue = (start: string) => texts.some((it) => it.startsWith(start) && it !== start);
@@ -127,7 +130,7 @@ async function storedLinesOf(
   return (await Promise.all(lines)).flat();
 }
 
-/** Each line is a value of its own, so that an edit of another line hides no loss. */
+/** The lines of a config. Each line is a value of its own, so that an edit of another line hides no loss. */
 function linesOf(path: string, content: string): readonly string[] {
   return content.split("\n").map((line) => `config ${path} ${line}`);
 }

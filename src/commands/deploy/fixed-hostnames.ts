@@ -5,7 +5,10 @@ import { fixedHostname } from "../compose/host-names.ts";
 import { unnamedPathOf } from "./unnamed-volumes.ts";
 import { containerIn, mountsIn, withContainer } from "./written-services.ts";
 
-/** A service that runs with one of its own names as its host name keeps that, because it may have its files below it. */
+/**
+ * The spec with a fixed host name. A service that runs with one of its own names as its host name keeps that, because it
+ * may have its files below it.
+ */
 export function withFixedHostname(spec: Json, stored: Json | undefined): Json {
   const networks = listOf(recordOf(spec["TaskTemplate"])["Networks"]).map(recordOf);
   const isConverted = COMPOSE_SERVICE_LABEL in recordOf(spec["Labels"]);

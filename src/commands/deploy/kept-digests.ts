@@ -6,16 +6,16 @@ import type { KeptImageAnswer } from "../../daemon/api/weft/stacks/stack-answers
 import { isSameImage } from "../../shared/cluster/image-names.ts";
 import { containerIn, imageIn } from "./written-services.ts";
 
-/** Docker's CLI copies the file's image into this label, before it looks up the digest. */
+/** The label into which Docker's CLI copies the file's image, before it looks up the digest. */
 const IMAGE_LABEL = "com.docker.stack.image";
 
 export interface KeptDigests {
   readonly services: readonly Json[];
-  /** One for each service that has a newer image, for the plan. */
+  /** One line for each service that has a newer image, for the plan. */
   readonly lines: readonly string[];
 }
 
-/** `pulled`: the services whose file asks for the tag's present image. */
+/** The services with the digests that they keep. `pulled`: the services whose file asks for the tag's present image. */
 export function withKeptDigests(
   written: readonly Json[],
   images: readonly KeptImageAnswer[],
@@ -38,7 +38,7 @@ function keptLine({ Service, Image }: KeptImageAnswer): string {
   return `${Service} keeps its image, because it has stored files. ${name} ${digest ? "has" : "may have"} a newer one, which --pull takes.`;
 }
 
-/** A digest in the file is the user's choice. */
+/** Whether the spec's tag leads to another image than the stored one. A digest in the file is the user's choice. */
 function hasMoved(spec: Json, stored: string): boolean {
   const [name = "", digest] = imageIn(spec).split("@");
   const [storedName = "", storedDigest] = stored.split("@");

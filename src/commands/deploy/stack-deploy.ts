@@ -6,15 +6,15 @@ import { startCliProxy, type Writes } from "./cli-proxy.ts";
 import { RegistryLookups } from "./registry-lookups.ts";
 
 export interface Workplace {
-  /** With it, Docker's CLI reaches the cluster. DOCKER_HOST is a socket of this machine. */
+  /** The environment with which Docker's CLI reaches the cluster. DOCKER_HOST is a socket of this machine. */
   readonly environment: NodeJS.ProcessEnv;
-  /** It is private, and ends with the process. */
+  /** A private directory, which ends with the process. */
   readonly directory: string;
   /** Ends the programs that run. */
   readonly signal: AbortSignal;
 }
 
-/** All rehearsals of one deploy share it. */
+/** The workplace that all rehearsals of one deploy share. */
 export interface Stage extends Workplace {
   readonly lookups: RegistryLookups;
 }
@@ -37,11 +37,14 @@ export interface CliRun {
   readonly writes: Writes;
 }
 
-/** The CLI is ended after this time. It asks a registry for each image. */
+/** The time after which the CLI is ended. It asks a registry for each image. */
 const DEADLINE_MS = 30 * 60_000;
-/** From this version on, the CLI prints a hint unless it gets --detach. */
+/** The first version of the CLI that prints a hint unless it gets --detach. */
 const FIRST_CLI_WITH_DETACH = 26;
-/** The CLI's warning is false here: the manager pins the image that it has, and `weft why` names a missing one. */
+/**
+ * The CLI's warning about an image without a digest. It is false here, because the manager pins the image that it has, and
+ * `weft why` names a missing one.
+ */
 const DIGEST_WARNING =
   /^image \S+ could not be accessed on a registry[^]*?versions of the image\.\n*/gm;
 /** The CLI's error for a credential helper that is missing or fails. */
@@ -55,7 +58,7 @@ export function daemonSocketOf(environment: NodeJS.ProcessEnv): string {
   return (environment["DOCKER_HOST"] ?? "").slice("unix://".length);
 }
 
-/** A broken credential helper stops the CLI at the first image. Public images and builds need no login. */
+/** Runs the rehearsal. A broken credential helper stops the CLI at the first image. Public images and builds need no login. */
 export async function rehearse(stack: Stack, stage: Stage): Promise<CliRun> {
   const first = await run(stack, stage, ["--with-registry-auth"]);
   const error = first.hasFailed ? HELPER_ERROR.exec(first.messages)?.[0] : undefined;

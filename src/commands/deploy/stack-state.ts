@@ -9,7 +9,7 @@ export interface StackState extends VolumesAnswer {
   readonly stored: readonly Json[];
 }
 
-/** `ask` makes a GET request to the manager. */
+/** Reads the stack's state. `ask` makes a GET request to the manager. */
 export async function readStackState(
   stack: string,
   ask: (path: string) => Promise<unknown>,

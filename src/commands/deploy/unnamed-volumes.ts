@@ -13,8 +13,9 @@ const READABLE_LENGTH_MAX = 40;
 export const SLOT = "{{.Task.Slot}}";
 
 /**
- * Each replica gets its own volume for a mount without a source, and for each `VOLUME` of its image that has no mount.
- * A mount of a directory above that path does not replace it. A temporary path keeps its anonymous volume.
+ * The spec with names for its volumes. Each replica gets its own volume for a mount without a source, and for each
+ * `VOLUME` of its image that has no mount. A mount of a directory above that path does not replace it. A temporary path
+ * keeps its anonymous volume.
  */
 export function withNamedVolumes(spec: Json, imageVolumes: readonly string[]): Json {
   const mounts = mountsIn(spec);
@@ -40,7 +41,7 @@ export function unnamedPathOf({ VolumeOptions }: Json): string | undefined {
   return stringOf(recordOf(recordOf(VolumeOptions)["Labels"])[UNNAMED_LABEL]);
 }
 
-/** As "shop_db-data-3fa2c1-{{.Task.Slot}}". */
+/** The mount with a name such as "shop_db-data-3fa2c1-{{.Task.Slot}}". */
 function named(spec: Json, mount: Json): Json {
   const path = absolute(stringOf(mount["Target"]) ?? "");
   const readable = posix.basename(path).replaceAll(/[^\w.-]/g, "-");

@@ -16,7 +16,7 @@ import type { Snapshot } from "../store/store.ts";
 import { type Cause, cause } from "./cause.ts";
 import type { Subject } from "./subject.ts";
 
-/** A snapshot is overdue if it has not ended so many hours after its time. */
+/** The hours after its time in which a snapshot has to end, or it is overdue. */
 const OVERDUE_HOURS = 6;
 const AGAIN = "run 'weft snapshot now'";
 
@@ -76,7 +76,7 @@ export function restoreCauses({ snapshot, service }: Subject): readonly Cause[] 
   return [held, ...remarks];
 }
 
-/** A failure ends with its services, or with their label `off`. */
+/** The last snapshot's failures that still count. A failure ends with its services, or with their label `off`. */
 function openFailures(snapshot: Snapshot): readonly CopyFailure[] {
   const isSaved = (service: string) => {
     const labels = serviceOf(snapshot, { service })?.spec.labels;

@@ -84,7 +84,7 @@ export class Dispatcher implements Startable {
   readonly #store: Store;
   readonly #clock: Clock;
   readonly #log: Logger;
-  /** By node. Writer: NodeFrames. */
+  /** The sessions, by node. Writer: NodeFrames. */
   readonly #sessions = new Map<string, NodeSession>();
   readonly #heartbeats: Heartbeats;
   readonly #liveness: NodeLiveness;
@@ -182,8 +182,8 @@ export class Dispatcher implements Startable {
   }
 
   /**
-   * After an election the stored states are recent, and hold while the nodes reconnect. The only manager, or a forced
-   * one, may have been off for long, so it marks all nodes `unknown`.
+   * Starts the dispatcher. After an election the stored states are recent, and hold while the nodes reconnect. The only
+   * manager, or a forced one, may have been off for long, so it marks all nodes `unknown`.
    */
   async start({ isElected = false, mayBeOld = false } = {}): Promise<void> {
     // Comes first. Any write starts a pass, which would otherwise expect no confirmations and release every stopping task.
@@ -342,7 +342,7 @@ export class Dispatcher implements Startable {
     this.#stateWriter.set(nodeID, absence);
   }
 
-  /** The record only serves a remark, so a failed write is not repeated. */
+  /** Records a node's short silence. The record only serves a remark, so a failed write is not repeated. */
   #onShortSilence(nodeID: string, ms: number): void {
     const silence = { endedAt: new Date(this.#clock.now()).toISOString(), ms: Math.round(ms) };
     this.#log.info("node answers again", { nodeID, silentMs: silence.ms });
@@ -379,7 +379,10 @@ export class Dispatcher implements Startable {
     }
   }
 
-  /** Nodes must know a new heartbeat period before it applies to them. The root may have changed as well. */
+  /**
+   * Passes on a change of the cluster's settings. Nodes must know a new heartbeat period before it applies to them. The
+   * root may have changed as well.
+   */
   #onCluster(change: Change & { readonly kind: "cluster" }): void {
     const old = change.action === "update" ? rootsOf(change.old).join("") : "";
     const isOtherRoot = old !== rootsOf(change.object).join("");

@@ -196,13 +196,13 @@ function unaskedTasks(snapshot: Snapshot, reader: Reader): ReadonlyMap<string, s
 class Reader {
   readonly subscription: LogSubscription;
   readonly asked = new Set<string>();
-  /** By node, why lines are missing. */
+  /** The reasons why lines are missing, by node. */
   readonly missing = new Map<string, string>();
   /** Runs once the tasks are gone from the store. */
   lastLines: Timer | undefined;
   /** By task, the time of its last line. */
   readonly last: Map<string, string>;
-  /** For all nodes, unless the lines are ordered. */
+  /** The queue for all nodes, unless the lines are ordered. */
   readonly #shared = new LineQueue(BUFFER_BYTES_MAX);
   readonly #ofNodes: LineQueue[] = [];
 
@@ -233,7 +233,7 @@ class Reader {
   }
 }
 
-/** Has Docker's text. */
+/** The error of an incomplete log, with Docker's text. */
 export function incompleteLog(reasons: readonly string[]): UnavailableError {
   return new UnavailableError(
     "warning: incomplete log stream. some logs could not be retrieved for the following " +

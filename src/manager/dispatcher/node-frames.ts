@@ -49,17 +49,18 @@ import type { UsageSurvey } from "./usage-survey.ts";
 import type { VolumeRequests } from "./volume-requests.ts";
 
 /**
- * Weft's agent has four reports under way at most. A node with more loses its session, because the store cannot keep up.
+ * The number of a node's reports that may be under way. Weft's agent has four reports under way at most. A node with more
+ * loses its session, because the store cannot keep up.
  */
 const REPORTS_UNACKNOWLEDGED_MAX = 64;
 /**
- * A node with a living session answers within this. If it does not, a connection from another address is the same node
- * after a move. If it does, the other host is a copy.
+ * The time within which a node with a living session answers. If it does not, a connection from another address is the
+ * same node after a move. If it does, the other host is a copy.
  */
 const ANSWER_MS = 1_000;
-/** Unwritten changes of a node's attachments. A node with more loses its session. */
+/** The number of unwritten changes of a node's attachments. A node with more loses its session. */
 const UNWRITTEN_MAX = 1_024;
-/** Longer versions of Weft are cut. */
+/** The length at which a version of Weft is cut. */
 const VERSION_LENGTH_MAX = 64;
 
 /** A node's stream from the server. */
@@ -426,7 +427,7 @@ export class NodeFrames {
   }
 }
 
-/** `reported` is the version in the node's hello. Throws for an old release. */
+/** The node's version. `reported` is the version in the node's hello. Throws for an old release. */
 function versionOfNode(reported: string): string {
   refuseOldRelease("node", reported);
   return plainText(reported.slice(0, VERSION_LENGTH_MAX));

@@ -44,7 +44,7 @@ import type { NodePayloads } from "./node-assignments.ts";
 
 export type SessionStream = ServerDuplexStream<AgentFrame, ManagerFrame | PreparedFrame>;
 
-/** Unread frames. At the bound the session ends, and the next one starts with complete sets. */
+/** The number of unread frames. At the bound the session ends, and the next one starts with complete sets. */
 const UNREAD_FRAMES_MAX = 1_024;
 
 type Kind = NonNullable<MessageInitShape<typeof ManagerFrameSchema>["kind"]>;

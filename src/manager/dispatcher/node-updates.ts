@@ -36,12 +36,12 @@ import { RemovalPause } from "./removal-pause.ts";
 import type { DriverSecrets } from "./secrets/driver-secrets.ts";
 import { StopDelays } from "./stop-delays.ts";
 
-/** Beyond this the list is cleared, and problems that persist are logged again. */
+/** The number of logged problems. Beyond it the list is cleared, and problems that persist are logged again. */
 const PROBLEMS_MAX = 1_000;
 /**
- * Each change of the mesh costs a message to every node, and its confirmation. With this many sessions or more, changes
- * of nodes are collected for NODES_MS, multiplied by the number of sessions. Otherwise the cost of a join would grow with
- * the cluster.
+ * The number of sessions from which changes of nodes are collected. Each change of the mesh costs a message to every node,
+ * and its confirmation. With this many sessions or more, changes of nodes are collected for NODES_MS, multiplied by the
+ * number of sessions. Otherwise the cost of a join would grow with the cluster.
  */
 const MANY_SESSIONS = 50;
 const NODES_MS = 1;
@@ -66,7 +66,7 @@ export class NodeUpdates {
   #tunnelKeys: TunnelKeys | undefined;
   #certificates: NodeCertificates | undefined;
   #areCertificatesDirty = true;
-  /** Undefined if they may have changed. Finding them reads all services. */
+  /** The devices that services name. Undefined if they may have changed. Finding them reads all services. */
   #devices: readonly string[] | undefined;
   /** The same for the directories for which tasks wait. Finding them reads all tasks. */
   #directories: readonly string[] | undefined;
@@ -129,13 +129,13 @@ export class NodeUpdates {
     if (!this.#removals.delays(change)) this.markDirty();
   }
 
-  /** The node's own entry in the mesh, and its endpoints. */
+  /** Marks as changed the node's own entry in the mesh, and its endpoints. */
   markNode(nodeID: string): void {
     this.#changes.markNode(nodeID, this.#components.store.view());
     this.markDirty();
   }
 
-  /** The node may lack updates. */
+  /** Notes that the node may lack updates. */
   markSession(nodeID: string): void {
     this.#changes.markSession(nodeID);
     this.markDirty();
@@ -278,8 +278,8 @@ export class NodeUpdates {
 }
 
 /**
- * The node has a session, and the store still has it as unreachable. The mesh lacks its tasks until then. With that mesh, the node
- * would reset its clients' connections.
+ * Whether the node has a session, while the store still has it as unreachable. The mesh lacks its tasks until then. With
+ * that mesh, the node would reset its clients' connections.
  */
 function isReturning(snapshot: Snapshot, nodeID: string): boolean {
   return nodeStateOf(snapshot.get("node", nodeID)).kind === "unreachable";

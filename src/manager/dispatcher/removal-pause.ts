@@ -5,9 +5,9 @@
 import type { Clock, Timer } from "../../base/clock.ts";
 import type { Change, Store } from "../store/store.ts";
 
-/** The pause ends when no service was removed for this time. */
+/** The time without a service's removal after which the pause ends. */
 export const QUIET_MS = 100;
-/** It also ends after this time, while removals continue. */
+/** The longest pause, while removals continue. */
 export const PAUSE_MS_MAX = 1_000;
 
 export interface RemovalPauseComponents {

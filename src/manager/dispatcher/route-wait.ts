@@ -7,7 +7,7 @@ import { INGRESS } from "../../shared/mesh/mesh.ts";
 import { servedRoutesOf } from "../store/queries/maintenance.ts";
 import type { ChallengeWaitComponents } from "./challenge-wait.ts";
 
-/** The wait ends after this time, which outlasts the restart of a daemon. */
+/** The limit of the wait, which outlasts the restart of a daemon. */
 const WAIT_MS_MAX = 15_000;
 const POLL_MS = 50;
 
@@ -38,7 +38,7 @@ export async function awaitRoutes(
   }
 }
 
-/** A node's proxy also works without its daemon and its Engine. */
+/** Whether the node may serve clients. A node's proxy also works without its daemon and its Engine. */
 function mayServe(node: Node): boolean {
   return !["unreachable", "never connected", "left"].includes(nodeStateOf(node).kind);
 }

@@ -8,17 +8,17 @@ import type { NamedVolume } from "../../shared/protocol/assignment.ts";
 import type { VolumesAnswer } from "../../shared/protocol/gen/weft_pb.ts";
 import type { NodeSession } from "./node-session.ts";
 
-/** A node without an answer within these times counts as silent. The Engine needs long for many files. */
+/** The times for a node's answers, after which it counts as silent. The Engine needs long for many files. */
 const LIST_MS_MAX = 10_000;
 const DELETE_MS_MAX = 130_000;
-/** A node's texts are cut here. */
+/** The length at which a node's texts are cut. */
 const TEXT_LENGTH_MAX = 500;
 
-/** The errors' texts do not name the node. */
+/** The open questions to nodes. The errors' texts do not name the node. */
 export class VolumeRequests {
   readonly #clock: Clock;
   readonly #sessions: ReadonlyMap<string, NodeSession>;
-  /** By node and question. */
+  /** The callers that wait, by node and question. */
   readonly #waiting = new Map<string, (answer: VolumesAnswer) => void>();
   #question = 0;
 

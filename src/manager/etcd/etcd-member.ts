@@ -35,7 +35,7 @@ const REQUEST_BYTES_MAX = 64 * 1024 * 1024;
 const HISTORY = "5m";
 /** etcd takes a snapshot after this many entries in its log. It then removes the log's earlier segments. */
 export const SNAPSHOT_ENTRIES = 1_000;
-/** At a snapshot, etcd keeps this many entries in memory. A member that has missed more gets the whole database. */
+/** The number of entries that etcd keeps in memory at a snapshot. A member that has missed more gets the whole database. */
 export const CATCH_UP_ENTRIES = 1_000;
 /** A new member that has not found the others after this time is not one of their members any more. */
 const JOIN_MS_MAX = 20_000;

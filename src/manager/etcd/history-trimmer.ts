@@ -38,7 +38,7 @@ export class HistoryTrimmer {
     });
   }
 
-  /** This manager has written these transactions. */
+  /** Notes the transactions that this manager has written. */
   noteCommit(transactions: readonly StoreEvent[]): void {
     const payloads = transactions
       .flatMap(({ changes }) => changes)

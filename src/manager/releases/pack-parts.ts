@@ -20,7 +20,7 @@ export function partNamesIn(specs: readonly ServiceSpec[], kind: PayloadKind): R
   return new Set(names);
 }
 
-/** Returns the ID of the version with this content. */
+/** Stores a part, and returns the ID of the version with this content. */
 export function writePart(tx: Transaction, kind: PayloadKind, spec: PayloadSpec): string {
   validatePayload(kind, spec);
   const versions = versionsOf(tx, kind, spec.name);

@@ -98,7 +98,7 @@ export function refuseOtherMode(stored: ServiceSpec, spec: ServiceSpec): void {
   );
 }
 
-/** Every Engine would reject the task for such a mount. Compose reads `v:/data` as a path on a drive of Windows. */
+/** Refuses a mount for which every Engine would reject the task. Compose reads `v:/data` as a path on a drive of Windows. */
 export function refuseInvalidMounts({ taskTemplate }: ServiceSpec): void {
   for (const { type, source = "", target, volumeOptions } of taskTemplate.containerSpec.mounts ??
     []) {

@@ -169,7 +169,7 @@ export function withCurrentPayloads(
   );
 }
 
-/** A reference keeps its ID if `idOf` returns none. */
+/** Gives the references to secrets and configs their IDs. A reference keeps its ID if `idOf` returns none. */
 export function withPayloadIDs(
   spec: ServiceSpec,
   idOf: (kind: PayloadKind, name: string, reference: Reference) => string | undefined,

@@ -9,7 +9,10 @@ import { type UsedCopy, userName } from "./inventory.ts";
 /** The cluster's state, as `weft backup` writes it. */
 export const CLUSTER_FILE = "cluster.backup";
 
-/** `replaced`: the files that a restore has replaced. They expire separately, so they displace no night's snapshot. */
+/**
+ * The kind of a snapshot. `replaced`: the files that a restore has replaced. They expire separately, so they displace no
+ * night's snapshot.
+ */
 export type SnapshotKind = "regular" | "replaced";
 
 export interface SnapshotHead {
@@ -43,14 +46,15 @@ export interface SavedSnapshot extends SnapshotHead {
 }
 
 /**
- * As "shop_data@shop_db.1.tar". restic expires each name by itself, so a replica's copy keeps its name on another node.
+ * The name of a copy's archive, as "shop_data@shop_db.1.tar". restic expires each name by itself, so a replica's copy
+ * keeps its name on another node.
  */
 export function fileOf({ volume, place, users: [user = { service: "" }] }: UsedCopy): string {
   const owner = user.slot === undefined ? `${user.service}.${place.name}` : userName(user);
   return `${encodeURIComponent(volume)}@${encodeURIComponent(owner)}.tar`;
 }
 
-/** Undefined for the cluster's state. */
+/** The volume in an archive's name. Undefined for the cluster's state. */
 export function volumeOfFile(file: string): string | undefined {
   return file.includes("@") ? decoded(file.slice(0, file.indexOf("@"))) : undefined;
 }
@@ -59,7 +63,7 @@ export function kindTag(kind: SnapshotKind): string {
   return `weft=${kind}`;
 }
 
-/** restic splits a tag at commas, so values are encoded as in a URL. */
+/** The tags of an archive. restic splits a tag at commas, so values are encoded as in a URL. */
 export function tagsOf({ id, kind }: SnapshotHead, { bytes, expected, copy }: Archive): string[] {
   return [
     ...[kindTag(kind), `id=${id}`, `bytes=${bytes}`],
@@ -123,7 +127,7 @@ function valuesOf({ tags }: Entry, key: string): readonly string[] {
   return tags.filter((tag) => tag.startsWith(`${key}=`)).map((tag) => tag.slice(key.length + 1));
 }
 
-/** A user can edit tags with restic. */
+/** Decodes a tag's value. A user can edit tags with restic. */
 function decoded(value: string): string {
   try {
     return decodeURIComponent(value);

@@ -28,7 +28,7 @@ import {
 import type { CopyUser } from "../store/records/snapshot-records.ts";
 import type { Snapshot } from "../store/store.ts";
 
-/** `limited`: a pause of at most 10 s. */
+/** The methods of a copy. `limited`: a pause of at most 10 s. */
 const METHODS = ["limited", "pause", "live"] as const;
 export type Method = (typeof METHODS)[number];
 export type Treatment = Method | "off" | "cache" | "shared" | "file";
@@ -63,7 +63,7 @@ export function usedCopies(snapshot: Snapshot): readonly UsedCopy[] {
   return asCopies([...written, ...providedUses(snapshot, names)]);
 }
 
-/** Sorted by volume. It includes the mounts of tasks that a snapshot leaves out. */
+/** All copies with their treatment, sorted by volume. They include the mounts of tasks that a snapshot leaves out. */
 export function inventory(snapshot: Snapshot): readonly TreatedCopy[] {
   const used = usedCopies(snapshot).filter(({ place }) => snapshot.get("node", place.nodeID));
   const keys = new Set(used.map(keyOf));
@@ -77,7 +77,7 @@ export function inventory(snapshot: Snapshot): readonly TreatedCopy[] {
   ].sort((a, b) => a.volume.localeCompare(b.volume) || a.place.name.localeCompare(b.place.name));
 }
 
-/** A group gets the strictest method of its services, so no label applies to another service's files. */
+/** The groups of copies. A group gets the strictest method of its services, so no label applies to another service's files. */
 export function copyGroups(snapshot: Snapshot): readonly CopyGroup[] {
   const taken = inventory(snapshot).filter(({ treatment }) => isMethod(treatment));
   const keysOf = ({ place, users }: UsedCopy) => users.map((it) => `${place.nodeID} ${it.service}`);
@@ -132,7 +132,7 @@ function* claimedUses(snapshot: Snapshot): Iterable<Use> {
   }
 }
 
-/** Global services and some jobs make no claims. */
+/** The uses that the nodes have recorded. Global services and some jobs make no claims. */
 function* recordedUses(snapshot: Snapshot): Iterable<Use> {
   const nodes = snapshot.list("node").filter((node) => isMember(snapshot, node));
   for (const node of nodes) {
@@ -198,7 +198,7 @@ function keyOf({ volume, place }: Pick<UsedCopy, "volume" | "place">): string {
   return `${place.nodeID} ${volume}`;
 }
 
-/** As "db.1", or only the service's name. */
+/** The user's name, as "db.1", or only the service's name. */
 export function userName({ service, slot }: CopyUser): string {
   return slot === undefined ? service : `${service}.${slot}`;
 }

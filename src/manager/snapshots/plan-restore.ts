@@ -96,7 +96,10 @@ export function planRestore(snapshot: Snapshot, request: RestoreRequest): Restor
   return { copies, spared, lines, earlier: earlierRestores(snapshot, copies) };
 }
 
-/** Hosts have unrelated files at one path, so a bind mount's archive belongs only to the services that have written it. */
+/**
+ * Whether the archive belongs to the service. Hosts have unrelated files at one path, so a bind mount's archive belongs
+ * only to the services that have written it.
+ */
 function uses(service: Service, { volume, users }: SavedCopy): boolean {
   const wasUser = users.some((user) => user.service === service.spec.name);
   return (wasUser && isMountedBy(service, volume)) || writesByName(service, volume);
@@ -108,7 +111,10 @@ function writesByName({ spec }: Service, volume: string): boolean {
   );
 }
 
-/** Slots and nodes differ in a new cluster, so the only archive of a volume matches its only copy. */
+/**
+ * Finds the copy that an archive replaces. Slots and nodes differ in a new cluster, so the only archive of a volume
+ * matches its only copy.
+ */
 function matchOf(
   snapshot: Snapshot,
   request: RestoreRequest,
@@ -131,7 +137,7 @@ function matchOf(
   return { saved, home, users };
 }
 
-/** The copies of one replica share a node. An archive without a node is left out. */
+/** Chooses a node for each archive. The copies of one replica share a node. An archive without a node is left out. */
 function place(
   snapshot: Snapshot,
   matches: readonly Match[],
@@ -166,7 +172,7 @@ function place(
   return placed;
 }
 
-/** Undefined if the copy's node is lost. */
+/** The copy's node. Undefined if it is lost. */
 function livingNode(snapshot: Snapshot, { place: { nodeID, name } }: UsedCopy): Node | undefined {
   const node = snapshot.get("node", nodeID);
   if (isExpectedBack(node))
@@ -284,7 +290,10 @@ function checkObstacles(
     );
 }
 
-/** A half restored volume stays held until a restore has written all of its restore's volumes. */
+/**
+ * The unfinished restores that this one completes. A half restored volume stays held until a restore has written all of
+ * its restore's volumes.
+ */
 function earlierRestores(snapshot: Snapshot, copies: readonly RestoredCopy[]): readonly Restore[] {
   const hasVolume = (copy: RestoredCopy) => copies.some(({ volume }) => volume === copy.volume);
   const isCovered = (copy: RestoredCopy) =>

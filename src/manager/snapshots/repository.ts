@@ -20,17 +20,17 @@ import {
 
 /** restic's cache in a manager's directory. Its files are encrypted. */
 export const RESTIC_CACHE = "restic-cache";
-/** Recent snapshots all stay. Otherwise a second one would displace the first one of its day at once. */
+/** The snapshots that stay. Recent snapshots all stay. Otherwise a second one would displace the first one of its day at once. */
 const KEPT = ["--keep-within=2d", "--keep-daily=7", "--keep-weekly=4", "--keep-monthly=6"];
 const KEPT_REPLACED = ["--keep-within=30d"];
 /** The share of the data that one check reads. */
 const CHECKED_SHARE = "5%";
 const LOCKED = "repository is already locked";
-/** restic 0.18 prints this for a dead server, wrong keys or a missing bucket, and retries for a quarter of an hour. */
+/** The line of restic 0.18 for a dead server, wrong keys or a missing bucket. It then retries for a quarter of an hour. */
 const OPENING_RETRIED = /^Stat\(<config\/>\) returned error, retrying after [^:]*: (.*)/m;
-/** restic is ended at this number of such lines. */
+/** The number of such lines at which restic is ended. */
 const OPENINGS_MAX = 2;
-/** A longer message of restic is cut. */
+/** The length at which a message of restic is cut. */
 const MESSAGE_LENGTH_MAX = 500;
 
 /** A failure of restic or of its storage, and not of a volume. */
@@ -42,7 +42,7 @@ type Content = AsyncIterable<Uint8Array>;
 
 /** One archive on its way into the repository. Disposal ends an upload that has got no content. */
 export interface Upload extends AsyncDisposable {
-  /** Stores nothing if `content` throws, and rejects with its error. */
+  /** Stores an archive. If `content` throws, it stores nothing, and rejects with that error. */
   save(content: Content): Promise<void>;
 }
 
@@ -54,7 +54,7 @@ export interface Repository {
   list(): Promise<readonly SavedSnapshot[]>;
   /** Starts restic, which takes most of a second to derive its key and to take its lock. */
   upload(head: SnapshotHead, archive: Archive): Upload;
-  /** Ends the stream only after the whole archive. */
+  /** Writes an archive into the stream, and ends that only after the whole archive. */
   read(source: RestoredCopy["source"], into: Writable): Promise<void>;
   /** Removes this cluster's old archives, and no other's. */
   expire(cluster: string): Promise<void>;
@@ -63,7 +63,7 @@ export interface Repository {
 
 export type OpenRepository = (access: RepositoryAccess, signal: AbortSignal) => Repository;
 
-/** Without the password in a URL. */
+/** The repository's address without the password in a URL. */
 export function shownRepository(repository: string): string {
   return repository.replace(/(:\/\/[^:/@]*:).*@/s, `$1${MASK}@`);
 }
@@ -209,8 +209,9 @@ export class ResticRepository implements Repository {
 }
 
 /**
- * restic stores whatever it has read when its input ends, and the input of a killed daemon ends. So a second process
- * keeps it open while restic lives. Only `end()` then ends it, which shuts the socket down.
+ * Returns restic's input, which stays open until `end()`. restic stores whatever it has read when its input ends, and the
+ * input of a killed daemon ends. So a second process keeps it open while restic lives. Only `end()` then ends it, which
+ * shuts the socket down.
  */
 function holdingInput(restic: StreamingProgram): StreamingProgram {
   const { child, ended } = restic;

@@ -21,7 +21,7 @@ import type { Snapshot, Transaction } from "../store/store.ts";
 import { usedCopies, userName } from "./inventory.ts";
 import type { RestorePlan, RestoreRequest } from "./plan-restore.ts";
 
-/** The store keeps so many ended restores, for the commands that wait for them. */
+/** The number of ended restores that the store keeps, for the commands that wait for them. */
 const ENDED_MAX = 5;
 
 export function beginRestore(tx: Transaction, request: RestoreRequest, plan: RestorePlan): Restore {

@@ -16,9 +16,9 @@ import { askNode, type Job, measure, obstacleOf, patiently } from "./node-files.
 import { changeRestore, finishRestore } from "./restore-writes.ts";
 import { newHead, saveDirectly } from "./take-snapshot.ts";
 
-/** The restore fails if a task has not stopped after this time. No file has changed then. */
+/** The time for the tasks to stop, after which the restore fails. No file has changed then. */
 const STOP_MS_MAX = 15 * 60_000;
-/** The services are released after this time, also if a node has not reported its new files. */
+/** The time after which the services are released, also if a node has not reported its new files. */
 const REPORT_MS_MAX = 30_000;
 const LOOK_MS = 200;
 
@@ -56,7 +56,10 @@ export async function runRestore(job: Job, restore: Restore): Promise<void> {
   await store.update((tx) => finishRestore(tx, restore));
 }
 
-/** A stopping task on another node writes only a copy that the restore gives up or leaves alone. A lost node fails the next step. */
+/**
+ * A task for whose end the restore waits. A stopping task on another node writes only a copy that the restore gives up or
+ * leaves alone. A lost node fails the next step.
+ */
 function stoppingTask(snapshot: Snapshot, restore: Restore): Task | undefined {
   const mayWrite = (task: Task) =>
     isWanted(task) ||
@@ -70,7 +73,7 @@ function stoppingTask(snapshot: Snapshot, restore: Restore): Task | undefined {
     .find((task) => !hasEnded(task) && mayWrite(task));
 }
 
-/** Resolves with the snapshot's ID, or with none if all of these copies are empty. */
+/** Saves the files that the restore replaces. Resolves with the snapshot's ID, or with none if all of these copies are empty. */
 async function savePresent(job: Job, copies: readonly RestoredCopy[]): Promise<readonly string[]> {
   const head = newHead(job, "replaced");
   const filled = [];

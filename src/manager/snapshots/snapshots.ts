@@ -29,10 +29,10 @@ import { runRestore } from "./run-restore.ts";
 import { type BackUpState, newHead, takeSnapshot } from "./take-snapshot.ts";
 
 const HOUR_MS = 3_600_000;
-/** A snapshot is repeated after this time if the repository has failed. */
+/** The time after which a snapshot is repeated if the repository has failed. */
 const RETRY_MS = HOUR_MS;
 const WEEK_MS = 7 * 24 * HOUR_MS;
-/** A little less than a week, so that the check follows the same night's snapshot each time. */
+/** The interval of checks. It is a little less than a week, so that the check follows the same night's snapshot each time. */
 const CHECK_MS = WEEK_MS - 6 * HOUR_MS;
 /** The longest wait for the schedule's next time, because the host's clock can jump. */
 const LOOK_MS_MAX = 60_000;
@@ -138,7 +138,7 @@ export class Snapshots implements Startable {
     });
   }
 
-  /** Interrupted work leaves no result, so it is due again. */
+  /** Runs one piece of work. Interrupted work leaves no result, so it is due again. */
   async #run(
     settings: SnapshotSettings,
     isOver: (snapshot: Snapshot) => boolean,

@@ -24,7 +24,7 @@ import { type CopyGroup, copyGroups, servicesOf, type UsedCopy } from "./invento
 import { askNode, type Job, measure, patiently } from "./node-files.ts";
 import { RepositoryError, RepositoryLockedError } from "./repository.ts";
 
-/** A longer reason is cut. */
+/** The length at which a reason is cut. */
 const REASON_LENGTH_MAX = 600;
 
 /** Passes the cluster's state to `send`, as `weft backup` writes it. */
@@ -48,7 +48,10 @@ export function newHead({ store, clock }: Job, kind: SnapshotKind): SnapshotHead
   return { id: randomBytes(4).toString("hex"), kind, cluster, timeMs: clock.now() };
 }
 
-/** Rejects only with the signal's reason. A failure of the repository ends it, so that no service is paused in vain. */
+/**
+ * Takes the snapshot. Rejects only with the signal's reason. A failure of the repository ends it, so that no service is
+ * paused in vain.
+ */
 export async function takeSnapshot(
   job: Job,
   head: SnapshotHead,
@@ -96,7 +99,7 @@ export async function takeSnapshot(
   return { ...totals, failures, ...defined({ error }) };
 }
 
-/** It is the snapshot's first archive, so it meets the lock of a leader that has died in an expiry. */
+/** Saves the cluster's state. It is the snapshot's first archive, so it meets the lock of a leader that has died in an expiry. */
 async function saveState(
   { repository }: Job,
   { head, expected }: { readonly head: SnapshotHead; readonly expected: readonly string[] },
@@ -113,7 +116,7 @@ async function saveState(
   }
 }
 
-/** By file, without the empty volumes. */
+/** The archives' sizes by file, without the empty volumes. */
 async function sizesOf(job: Job, planned: CopyGroup): Promise<ReadonlyMap<string, number>> {
   const { place, copies } = atPresent(job.store.view(), planned);
   const sizes = await measure(job, place, volumesOf(copies));

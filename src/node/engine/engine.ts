@@ -24,8 +24,8 @@ import type { PluginRecords } from "../../shared/plugins/network-plugin.ts";
 import type { VolumeAccess } from "../../shared/protocol/assignment.ts";
 
 /**
- * A restarted Engine answers again within this time. If it is away for longer, the node goes down, and managers replace
- * its tasks that do not survive with `live-restore`. The node still forwards published ports.
+ * The time within which a restarted Engine answers again. If it is away for longer, the node goes down, and managers
+ * replace its tasks that do not survive with `live-restore`. The node still forwards published ports.
  */
 export const ENGINE_AWAY_MS = 10_000;
 
@@ -37,7 +37,7 @@ export class IncompleteContainerError extends SystemError {}
 
 /** A container to create, without templates and with defaults filled in. */
 export interface ContainerConfig {
-  /** Unique on the node: `service.slot.taskID`. */
+  /** The container's name, which is unique on the node: `service.slot.taskID`. */
   readonly name: string;
   readonly taskID: string;
   readonly image: string;
@@ -77,7 +77,7 @@ export interface ContainerConfig {
   readonly limits?: Resources;
   /** Swap in addition to the memory limit. -1 for no limit. As much as the memory limit when absent. */
   readonly swapBytes?: number;
-  /** 0 to 100; the host's own when absent. */
+  /** The tendency to swap, from 0 to 100. The host's own when absent. */
   readonly memorySwappiness?: number;
   readonly logDriver?: { readonly name?: string; readonly options?: Labels };
   /** Uses the host's own network. */
@@ -100,7 +100,7 @@ export interface FileOwner {
 /** A container's addresses in one network. */
 export interface ContainerNetwork {
   readonly name: string;
-  /** Without prefix length, IPv4 first. */
+  /** The addresses without prefix length, IPv4 first. */
   readonly addresses: readonly string[];
   /** The ingress network, which connects published ports. Other tasks cannot reach the container there. */
   readonly isMesh?: true;
@@ -150,7 +150,7 @@ export interface ContainerState {
   readonly sandboxKey?: string;
   /** The gateway of each address that has one, for a running container in several networks. */
   readonly gateways?: Readonly<Record<string, string>>;
-  /** As "SIGTERM" or "15". The Engine's default when absent. */
+  /** The stop signal, as "SIGTERM" or "15". The Engine's default when absent. */
   readonly stopSignal?: string;
   /** Ports that the image exposes, as "tcp/80". */
   readonly exposedPorts?: readonly string[];
@@ -170,7 +170,7 @@ export interface ContainerEvent {
   readonly containerID: string;
   /** `signal`: the container got a signal and may end. `oom`: the kernel has killed a process of it for lack of memory. */
   readonly kind: "start" | "signal" | "oom" | "die" | "health" | "pause" | "unpause" | "remove";
-  /** As "15". */
+  /** The signal's number, as "15". */
   readonly signal?: string;
 }
 
@@ -182,7 +182,7 @@ export type EngineEvent =
   | { readonly kind: "volume" };
 
 export interface VolumeList extends Pick<NodeDescription, "localVolumes" | "memoryVolumes"> {
-  /** By the volume's name. */
+  /** The volumes' paths, by the volume's name. */
   readonly paths?: ReadonlyMap<string, VolumePath>;
 }
 
@@ -248,7 +248,10 @@ export interface EngineDescription extends Omit<NodeDescription, "addresses"> {
 export interface Engine extends VolumeAccess {
   /** Describes the node. Throws UnavailableError if the Engine does not answer. */
   describe(): Promise<EngineDescription>;
-  /** False while the Engine stops, although it may still answer other calls. Never rejects. */
+  /**
+   * Whether the Engine accepts new clients. False while the Engine stops, although it may still answer other calls. Never
+   * rejects.
+   */
   acceptsClients(): Promise<boolean>;
   /** Whether plugins were installed, enabled, loaded or removed since the last description. */
   hasOtherPlugins(): Promise<boolean>;
@@ -258,7 +261,7 @@ export interface Engine extends VolumeAccess {
   lookInto(paths: readonly string[]): Promise<readonly (Directory | undefined)[]>;
   /** The identity of the directory with all volumes. It differs while their disk is not mounted. */
   volumeDisk(): Promise<string>;
-  /** Undefined if no volume has this name. */
+  /** Describes a volume. Undefined if none has this name. */
   inspectVolume(name: string): Promise<EngineVolume | undefined>;
   /** The file systems with images, containers and volumes. Known after `describe`, and also while the Engine is away. */
   disks(): Promise<readonly DiskSpace[]>;
@@ -266,7 +269,7 @@ export interface Engine extends VolumeAccess {
   containerRoot(): Promise<FileOwner>;
   /** Pulls the image, unless its reference has a digest and it is local. Falls back to the local image. */
   ensureImage(image: string, init?: EnsureImageInit): Promise<void>;
-  /** Containers get no IPv6 address in a network without such a subnet. */
+  /** Creates the network unless it exists. Containers get no IPv6 address in a network without such a subnet. */
   ensureNetwork(network: PlaceholderNetwork): Promise<void>;
   /** Makes a network with a driver of the Engine's own. Throws if it needs settings that this host lacks. */
   ensureLocalNetwork(network: LocalNetwork): Promise<void>;
@@ -281,7 +284,7 @@ export interface Engine extends VolumeAccess {
   pluginRecords(knownEndpoints: ReadonlySet<string>): Promise<PluginRecords>;
   /** Creates a container, or adopts an existing one of the same task. Resolves with its ID. */
   create(config: ContainerConfig): Promise<string>;
-  /** Throws `IncompleteContainerError` if the container must be created again. */
+  /** Starts the container. Throws `IncompleteContainerError` if it must be created again. */
   start(containerID: string): Promise<void>;
   /**
    * Sends the stop signal, and kills after the grace period. Resolves when the container has ended, also if it had ended

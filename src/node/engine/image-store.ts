@@ -28,7 +28,7 @@ export interface ImageStore {
   builds(): Promise<readonly string[]>;
   /** Removes a build's name or one with a digest. An image with a tag of the user stays. Rejects while containers prevent it. */
   remove(name: string): Promise<void>;
-  /** Looks only at these images, and at those with Weft's mark. */
+  /** Lists these images, and those with Weft's mark. */
   list(imageIDs: readonly string[]): Promise<ImageList>;
   /** Calls `onChange` when images or tags come and go. Ends when the Engine does. */
   watch(onChange: () => void, signal: AbortSignal): Promise<void>;

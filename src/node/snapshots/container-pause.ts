@@ -5,8 +5,8 @@ import { SystemError } from "../../base/errors.ts";
 import { engineSocketOf, movedSocketOf } from "../../base/net/engine-socket.ts";
 
 /**
- * Pauses the containers, prints a line, and lets them continue at the end of its input or of its time. The Engine's
- * socket moves when a daemon ends, so the program tries both paths in turn.
+ * The program that pauses the containers, prints a line, and lets them continue at the end of its input or of its time.
+ * The Engine's socket moves when a daemon ends, so the program tries both paths in turn.
  */
 const PROGRAM = `
 const { limitMs, sockets, ids } = JSON.parse(process.argv[1]);

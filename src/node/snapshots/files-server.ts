@@ -24,14 +24,14 @@ export interface FilesServerComponents extends FilesComponents {
 
 export class FilesServer {
   readonly #components: FilesServerComponents;
-  /** The clean-up of a cut request must not end the pause or the container of the next one. */
+  /** Serves one request at a time. The clean-up of a cut request must not end the pause or the container of the next one. */
   readonly #turns = new Serial();
 
   constructor(components: FilesServerComponents) {
     this.#components = components;
   }
 
-  /** Only a whole answer gets the relay's end. */
+  /** Answers one request. Only a whole answer gets the relay's end. */
   serve(connection: Duplex): void {
     const cut = new AbortController();
     connection.once("close", () => cut.abort());

@@ -13,7 +13,7 @@ import { type VolumeDirectory, type Writer, writersOf } from "./volume-directori
 
 /** The part of a limited pause in which the Engine lets the containers continue. */
 const UNPAUSE_MS = 500;
-/** A copy leaves a tenth of the disk free, but no more than this. */
+/** The most that a copy leaves free on the disk. Otherwise it leaves a tenth. */
 const RESERVE_BYTES_MAX = 2 * 1024 ** 3;
 
 export interface FilesComponents {
@@ -33,7 +33,7 @@ export interface CopyOrder {
 
 export interface PausedCopy {
   readonly answer: FilesAnswer;
-  /** Those of the directories with files, in their order. */
+  /** The archives of the directories with files, in their order. */
   readonly archives: readonly FileHandle[];
 }
 
@@ -96,7 +96,10 @@ function isRunning({ state }: Writer): boolean {
   return state === "running" || state === "restarting";
 }
 
-/** A deploy or a drain starts and stops containers meanwhile, and the Engine ends a pause for a stop signal. */
+/**
+ * Throws if a writer has not stayed paused. A deploy or a drain starts and stops containers meanwhile, and the Engine ends
+ * a pause for a stop signal.
+ */
 export function requireAtRest(before: readonly Writer[], after: readonly Writer[]): void {
   const stateIn = (writers: readonly Writer[], { id }: Writer) =>
     writers.find((each) => each.id === id)?.state;
@@ -115,7 +118,7 @@ async function roomIn(directory: string): Promise<number> {
   return Math.max(0, Math.floor(freeBytes - Math.min(totalBytes / 10, RESERVE_BYTES_MAX)));
 }
 
-/** The kernel frees its space when it is closed, also after a crash. */
+/** Opens a file without a name. The kernel frees its space when it is closed, also after a crash. */
 async function namelessFile(directory: string): Promise<FileHandle> {
   const path = join(directory, `snapshot.${newID()}`);
   const file = await open(path, "wx+", 0o600);

@@ -20,14 +20,14 @@ import { METADATA_OPTIONS } from "./volume-archive.ts";
 /** The name of the container and of its image. */
 const NAME = "weft-snapshot-restore";
 const PROGRAM_DIRECTORIES = ["/usr", "/bin", "/lib", "/lib64"];
-/** A directory that is a mount point stays. The arguments are tar's. */
+/** The script that replaces the files. A directory that is a mount point stays. The arguments are tar's. */
 const SCRIPT = `set -e
 cd /data
 find . -mindepth 1 ! -type d -delete
 find . -mindepth 1 -delete 2>/dev/null || true
 tar "$@"
 sync -f .`;
-/** Further output of tar is dropped. */
+/** The size of tar's output that is kept. */
 const OUTPUT_BYTES_MAX = 4_096;
 const decodeEnd = decoder(object({ StatusCode: optionalNumber }));
 
@@ -38,7 +38,7 @@ export async function endReplacement({ engine }: FilesComponents): Promise<void>
   await engine.call("DELETE", `/containers/${NAME}`, { query: { force: true }, harmless: [404] });
 }
 
-/** Resolves when the files are on the disk. Rejects if the archive's stream does. */
+/** Replaces the files. Resolves when the files are on the disk. Rejects if the archive's stream does. */
 export async function replaceFiles(
   components: FilesComponents,
   replacement: Replacement,
@@ -123,7 +123,10 @@ async function attach(socketPath: string): Promise<Duplex> {
   return connection.on("error", () => {});
 }
 
-/** The Engine puts a header of eight bytes before each part of the output. The last four are its length. */
+/**
+ * The first line of a container's output. The Engine puts a header of eight bytes before each part of the output. The last
+ * four are its length.
+ */
 function firstLineOf(output: Buffer): string {
   let all = "";
   for (let at = 0; at + 8 <= output.length; at += 8 + output.readUInt32BE(at + 4))

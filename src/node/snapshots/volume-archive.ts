@@ -5,12 +5,15 @@ import { pipeline } from "node:stream/promises";
 import { SystemError, UnavailableError } from "../../base/errors.ts";
 import { type StreamingProgram, startProgram } from "../../base/process/streaming-program.ts";
 
-/** For writing and reading. ACLs travel as attributes, because `--acls` of tar 1.34 stores the host's names of users. */
+/**
+ * tar's options for writing and reading. ACLs travel as attributes, because `--acls` of tar 1.34 stores the host's names
+ * of users.
+ */
 export const METADATA_OPTIONS = [
   ...["--numeric-owner", "--xattrs", "--xattrs-include=user.*"],
   ...["--xattrs-include=system.posix_acl_*", "--xattrs-include=security.capability"],
 ];
-/** Unchanged files give the same bytes each time, which restic stores once. */
+/** The options with which unchanged files give the same bytes each time, which restic stores once. */
 const STABLE_OPTIONS = [
   ...["--format=posix", "--sort=name"],
   "--pax-option=exthdr.name=%d/PaxHeaders/%f,delete=atime,delete=ctime",
@@ -32,7 +35,7 @@ export async function archiveSize(directory: string, signal: AbortSignal): Promi
   return await sizeAtEnd(tar, signal, { mayChange: true });
 }
 
-/** Resolves with the archive's size, or with undefined if tar was stopped at `bytesMax`. */
+/** Writes the archive to a file. Resolves with the archive's size, or with undefined if tar was stopped at `bytesMax`. */
 export async function archiveToFile(
   directory: string,
   { fd, bytesMax }: { readonly fd: number; readonly bytesMax: number },
@@ -45,7 +48,7 @@ export async function archiveToFile(
   return await sizeAtEnd(tar, signal, { mayChange: false });
 }
 
-/** Leaves the stream open, so that only a whole archive gets its end. */
+/** Writes the archive to a stream, and leaves that open, so that only a whole archive gets its end. */
 export async function archiveToStream(
   directory: string,
   stream: Writable,

@@ -10,14 +10,14 @@ import type { EngineClient } from "../engine/docker/engine-client.ts";
 
 export interface VolumeDirectory {
   readonly volume: string;
-  /** Undefined if the Engine has no such volume. */
+  /** The directory on the host. Undefined if the Engine has no such volume. */
   readonly path: string | undefined;
 }
 
 export interface Writer {
   readonly id: string;
   readonly name: string;
-  /** As in `docker ps`, such as "running". */
+  /** The container's state as in `docker ps`, such as "running". */
   readonly state: string;
 }
 
@@ -47,7 +47,7 @@ export async function directoryOf(
   return { volume, path: Mountpoint };
 }
 
-/** A restore of a directory such as /var/lib would delete the state of Weft or of the Engine. */
+/** The directory of a bind mount. A restore of a directory such as /var/lib would delete the state of Weft or of the Engine. */
 async function bound(
   engine: EngineClient,
   { volume, path }: { readonly volume: string; readonly path: string },
@@ -62,7 +62,10 @@ async function bound(
   return { volume, path: canonicalHostPath(path) };
 }
 
-/** Ended containers are included. A mount of the host's root, as monitors have it, does not count. */
+/**
+ * The containers that may write the directory. Ended containers are included. A mount of the host's root, as monitors have
+ * it, does not count.
+ */
 export async function writersOf(
   engine: EngineClient,
   directories: readonly VolumeDirectory[],

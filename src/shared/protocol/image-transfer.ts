@@ -13,7 +13,7 @@ export const SIZE_HEADER = "x-weft-size";
 export const LAYERS_HEADER = "x-weft-layers";
 /** The status of a leader that has its maximum of transfers. The node asks again. */
 export const BUSY_STATUS = 429;
-/** A transfer without a byte for this long is cut. An Engine is silent while it prepares or unpacks an archive. */
+/** The time without a byte after which a transfer is cut. An Engine is silent while it prepares or unpacks an archive. */
 export const SILENT_MS_MAX = 600_000;
 
 /** An image in the format of `docker save`, without tags. It may lack the layers that its receiver has. */
@@ -31,7 +31,7 @@ export interface ImageRequest {
 }
 
 export interface ImageSource {
-  /** Undefined if the source lacks the image. */
+  /** The image's archive. Undefined if the source lacks the image. */
   read(request: ImageRequest): Promise<ImageArchive | undefined>;
   /** Pulls an image with a digest, if its registry demands the login. Undefined for a public image. */
   pinIfPrivate(name: string, login: string, signal: AbortSignal): Promise<PinnedImage | undefined>;
@@ -60,7 +60,7 @@ export interface ImageHandler {
   send(transferID: string, request: ImageRequest): void;
 }
 
-/** Zero if the header is absent or invalid. */
+/** The size in the header. Zero if that is absent or invalid. */
 export function sizeIn(headers: Readonly<Record<string, unknown>>): number {
   const size = Number(headers[SIZE_HEADER]);
   return Number.isSafeInteger(size) && size > 0 ? size : 0;

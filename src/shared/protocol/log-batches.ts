@@ -6,7 +6,7 @@ import { chunksOf } from "./chunks.ts";
 
 /** A batch ends at this size, so that a reader's memory and a heartbeat's wait stay small. */
 const BATCH_BYTES_MAX = 65_536;
-/** A merge of many tasks' logs can exceed that size in one step. It is split at this one. */
+/** The size at which a batch is split. A merge of many tasks' logs can exceed the usual size in one step. */
 const MESSAGE_BYTES_MAX = 2 * BATCH_BYTES_MAX;
 /** A line that closely follows a batch waits this long at most. Otherwise a followed log would send each line alone. */
 const GATHER_MS = 50;

@@ -12,7 +12,7 @@ const OPTIONS = {
   host: MANAGER_HOST_OPTION,
 } as const satisfies OptionTable;
 
-/** The operands are the stack and the images. */
+/** Runs the command. The operands are the stack and the images. */
 export async function deployImages(words: readonly string[]): Promise<number> {
   const { operands, flags } = splitWords(OPTIONS, words);
   const [stack = "", ...Images] = operands;

@@ -8,7 +8,7 @@ export type Verb = keyof typeof RULES;
 
 interface Rule {
   readonly access: Access;
-  /** In the usage, as "[NUMBER]". */
+  /** The operands in the usage, as "[NUMBER]". */
   readonly operands: string;
   readonly options: OptionTable;
 }
@@ -16,7 +16,10 @@ interface Rule {
 const value = (placeholder: string) => ({ kind: "string", value: placeholder, help: "" }) as const;
 const FLAG = { kind: "boolean", help: "" } as const;
 
-/** An option that a command gains stays closed until it is listed here. The JSON of `stats` would describe all nodes. */
+/**
+ * The allowed commands and their options. An option that a command gains stays closed until it is listed here. The JSON of
+ * `stats` would describe all nodes.
+ */
 const RULES = {
   why: {
     access: "read",
@@ -42,18 +45,18 @@ const RULES = {
   deploy: { access: "deploy", operands: "IMAGE...", options: { wait: value("DURATION") } },
 } as const satisfies Record<string, Rule>;
 
-/** No name, image, time or option needs another character, so the words have no quotes. */
+/** The characters of a command. No name, image, time or option needs another character, so the words have no quotes. */
 const COMMAND = /^[\w@+=:./ -]{1,4000}$/;
 
 export interface GateRequest {
   readonly verb: Verb;
-  /** Without the stack's own name, which the client may have typed first. */
+  /** The operands without the stack's own name, which the client may have typed first. */
   readonly operands: readonly string[];
-  /** Built anew from the allowed options. Each is one word, so no value can become an option. */
+  /** The flags, built anew from the allowed options. Each is one word, so no value can become an option. */
   readonly flags: readonly string[];
 }
 
-/** Throws a UsageError that lists the allowed commands. */
+/** Reads a client's command. Throws a UsageError that lists the allowed ones. */
 export function gateRequestOf(command: string, access: Access, stack: string): GateRequest {
   const allowed = Object.entries<Rule>(RULES).filter(([, rule]) =>
     [access, "read"].includes(rule.access),

@@ -20,7 +20,7 @@ const DOCKER_COMMANDS: Readonly<Record<string, readonly string[]>> = {
   "service ": ["create", "ls", "scale", "update"],
 };
 
-/** `words`: those after the unknown one. */
+/** The message. `words`: those after the unknown one. */
 export function unknownCommand(
   name: string,
   words: readonly string[],

@@ -58,7 +58,7 @@ export const logsCommand: Command = {
   },
 };
 
-/** Docker's forms: a duration before now, seconds since 1970, or a date. A date without a zone is local. */
+/** Reads a time in Docker's forms: a duration before now, seconds since 1970, or a date. A date without a zone is local. */
 export function timeOf(text: string, nowMs: number): number {
   const durationMs = parseDuration(text);
   if (durationMs !== undefined && text !== "0") return nowMs - durationMs;

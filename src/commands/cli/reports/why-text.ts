@@ -55,7 +55,7 @@ function describeService(service: WhyService): readonly string[] {
   ];
 }
 
-/** Nodes come first, because their problems are often the cause of the services' ones. */
+/** The answer for the whole cluster. Nodes come first, because their problems are often the cause of the services' ones. */
 export function describeCluster({ Services, Nodes, Remarks = [] }: WhyAnswer): readonly string[] {
   const shown = Services.filter((service) => service.Causes.length > 0 || isUnderWay(service));
   const well = Services.length - shown.length;
@@ -71,19 +71,19 @@ export function describeCluster({ Services, Nodes, Remarks = [] }: WhyAnswer): r
   return paragraphs(rest.length === 0 ? blocks : [...blocks, rest]);
 }
 
-/** A hold is no problem, but it is easily forgotten. */
+/** The line about held services. A hold is no problem, but it is easily forgotten. */
 function describeHolds(services: readonly WhyService[]): readonly string[] {
   const names = services.filter(({ Condition }) => Condition === "held").map(({ Name }) => Name);
   return names.length === 0 ? [] : [`Held by the label ${LABELS.hold.name}: ${shortList(names)}`];
 }
 
-/** A remark with advice may be a mistake, so its service is named. */
+/** The line that names the services whose remarks have advice, because those may be mistakes. */
 function describeAdvised(services: readonly WhyService[]): readonly string[] {
   const names = services.filter(({ Advice }) => Advice).map(({ Name }) => Name);
   return names.length === 0 ? [] : [`'weft why NAME' has remarks on: ${shortList(names)}`];
 }
 
-/** The lines begin with an empty one. */
+/** The lines of one cause. They begin with an empty one. */
 export function describeCause({
   Severity,
   Problem,

@@ -10,7 +10,7 @@ const PAUSE_MS = 1_000;
 export interface Wait {
   readonly ask: () => Promise<WhyAnswer>;
   readonly limitMs: number;
-  /** The timers of a `Clock` would not keep the command's process alive. */
+  /** The clock of the wait. The timers of a `Clock` would not keep the command's process alive. */
   readonly clock: { monotonic(): number; sleep(ms: number): Promise<unknown> };
   /** Gets a line whenever the state changes. */
   readonly report: (line: string) => void;
@@ -67,9 +67,9 @@ export async function awaitVerdict(wait: Wait): Promise<Result> {
   return { answer, status: verdict.status, reason };
 }
 
-/** Remembers each rollback, because somebody's next deploy erases it from the answers. */
+/** Judges the answers of a wait. It remembers each rollback, because somebody's next deploy erases it from the answers. */
 class DeployJudge {
-  /** By service ID: a user had rolled it back before the wait. That rollback is the awaited change. */
+  /** By service ID, whether a user had rolled it back before the wait. That rollback is the awaited change. */
   readonly #awaitsRollback = new Map<string, boolean>();
   readonly #rolledBack = new Set<string>();
 

@@ -16,9 +16,9 @@ import { describeNamed, EXIT } from "../reports/why-text.ts";
 import { UsageError } from "../usage-error.ts";
 import { describeSnapshots, timeText } from "./snapshot-text.ts";
 
-/** The leader gives restic two minutes, and `enable` needs that twice. */
+/** The time for a request that needs the repository. The leader gives restic two minutes, and `enable` needs that twice. */
 export const REPOSITORY_MS_MAX = 300_000;
-/** The command fails if the services do not work after this time. A database may first replay its log. */
+/** The time in which the services have to work, or the command fails. A database may first replay its log. */
 const START_MS_MAX = 600_000;
 /** The pause between two questions grows by 2 % each time, so a short wait ends promptly. */
 const LOOK_MS = { first: 50, growth: 1.02, max: 500 };

@@ -116,7 +116,7 @@ function variablesIn(path: string): Readonly<Record<string, string>> {
   throw new UsageError(`line ${variables} of ${path} is not NAME=value`);
 }
 
-/** As restic reads its own --password-file, so that the same file opens the repository without Weft. */
+/** Reads a password's file as restic reads its own --password-file, so that the same file opens the repository without Weft. */
 function passwordIn(path: string): string {
   const password = userText(readUserFile(path), path).trim();
   if (password === "") throw new UsageError(`${path} is empty: write a long password into it`);

@@ -9,7 +9,7 @@ import { print, warn } from "../release-wait.ts";
 import { align } from "../reports/mesh-table.ts";
 import { UsageError } from "../usage-error.ts";
 
-/** A request fails after this time. The manager waits for the node before it answers. */
+/** The time after which a request fails. The manager waits for the node before it answers. */
 export const NODE_REQUEST_MS_MAX = 150_000;
 
 export const YES_OPTION = {
@@ -32,7 +32,7 @@ export async function runDeletion(
   return 0;
 }
 
-/** Rejects unless the user agrees. */
+/** Asks the user about a deletion, and rejects unless they agree. */
 export async function confirmDeletion(
   host: string | undefined,
   copies: readonly StackVolume[],

@@ -11,11 +11,11 @@ import { openStream, RETRY_MS } from "./open-stream.ts";
 import { ALL_TASKS } from "./route.ts";
 import { ToneMark } from "./tone-mark.tsx";
 
-/** Lines that arrive within this time are drawn together. */
+/** The time within which arriving lines are drawn together. */
 const BATCH_MS = 100;
-/** The log scrolls with new lines while the reader is this close to its end. */
+/** The distance from the log's end within which it scrolls with new lines. */
 const END_PIXELS = 24;
-/** After this time without a pause of the server, the log has caught up. */
+/** The time without a pause of the server after which the log has caught up. */
 const CAUGHT_UP_MS = 2_500;
 
 export interface LogDialogProps {
@@ -113,7 +113,7 @@ const Line = memo(function Line({
   );
 });
 
-/** Reads the log again after an interruption, and from a new leader. */
+/** Follows a log. It reads it again after an interruption, and from a new leader. */
 function useLog(query: string, leaderID: string | undefined): LogView {
   const [log, setLog] = useState(NO_LOG);
   const [attempt, setAttempt] = useState(0);

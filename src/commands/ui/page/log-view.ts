@@ -4,7 +4,7 @@ import type { ByID, LogEnd, LogLine, LogMessage, UIState } from "../ui-state.ts"
 import { agoText, inOrder } from "./format.ts";
 import { hasEnded, isSilent } from "./looks.ts";
 
-/** The oldest lines go when there are more. */
+/** The number of lines that the page keeps. The oldest ones go first. */
 export const LINES_KEPT = 2_000;
 
 export interface LogView {
@@ -42,7 +42,7 @@ export function logAfter(before: LogView, messages: readonly LogMessage[]): LogV
 
 export interface LogSubject {
   readonly serviceID: string;
-  /** Undefined for all tasks of the service. */
+  /** The task. Undefined for all tasks of the service. */
   readonly taskID: string | undefined;
   readonly state: UIState;
   readonly isOutdated: boolean;

@@ -7,9 +7,9 @@ import { decodeImage } from "../../../shared/docker/engine-objects.ts";
 import { identityOf, isFromRegistry } from "../../../shared/protocol/image-identity.ts";
 import { type EngineAnswer, jsonOf } from "./engine-proxy.ts";
 
-/** A lookup counts for a write within this time after its end. */
+/** The time after its end in which a lookup counts for a write. */
 const LOOKUP_MS_MAX = 15_000;
-/** Remembered lookups. At the bound the oldest is dropped. */
+/** The number of remembered lookups. At the bound the oldest is dropped. */
 const LOOKUPS_MAX = 1_000;
 
 export interface Lookup {
@@ -38,7 +38,7 @@ export class ImageLookups {
     this.#lookups = this.#lookups.filter((each) => !isSameImage(each.name, name));
   }
 
-  /** Each lookup counts for one write. */
+  /** Returns a lookup, and forgets it, because each one counts for one write. */
   take(name: string): Lookup | undefined {
     const since = this.#clock.monotonic() - LOOKUP_MS_MAX;
     const lookup = this.#lookups.findLast(
@@ -49,7 +49,7 @@ export class ImageLookups {
   }
 }
 
-/** `here` is the Engine's answer for the image's name. */
+/** Describes a lookup. `here` is the Engine's answer for the image's name. */
 export function lookupWith(here: EngineAnswer, hasFailed: boolean): Lookup {
   if (here.status !== 200) return { hasFailed, found: undefined, isPulled: false };
   return { hasFailed, found: foundIn(here), isPulled: isFromRegistry(decodeImage(jsonOf(here))) };

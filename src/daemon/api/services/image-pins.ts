@@ -125,7 +125,7 @@ export async function choiceOfDeploy(
   return choiceAfter(lookupWith(await inspectImage(call, name), true), stored, spec);
 }
 
-/** `cli` is the major version of Docker's CLI, and NaN for other clients. */
+/** The client's program. `cli` is the major version of Docker's CLI, and NaN for other clients. */
 function clientOf(call: ApiCall): {
   readonly cli: number;
   readonly isUpdate: boolean;

@@ -20,7 +20,7 @@ export function isImageReference(text: string): boolean {
   return path.length > 0 && path.every((component) => PATH_COMPONENT.test(component));
 }
 
-/** The first component is a registry only if it cannot be part of a path. */
+/** Whether a name's first component is a registry. The first component is a registry only if it cannot be part of a path. */
 function isDomain(text: string): boolean {
   const looksLikeOne = /[.:]/.test(text) || text === "localhost" || text !== text.toLowerCase();
   if (!looksLikeOne) return false;

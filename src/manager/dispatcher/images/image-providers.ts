@@ -18,11 +18,11 @@ import { storeImageProblems } from "./image-problems.ts";
 import { imageUses } from "./image-uses.ts";
 import { PrivatePins } from "./private-pins.ts";
 
-/** Changes within this time share one list. */
+/** The time within which changes share one list. */
 const LIST_MS = 50;
-/** Archives are planned this long after a change. By then the tasks have nodes, and the nodes have answered. */
+/** The time from a change to the plan of the archives. By then the tasks have nodes, and the nodes have answered. */
 const PLAN_MS = 2_000;
-/** The nodes check their images at this interval, in case they have missed a change. */
+/** The interval at which the nodes check their images, in case they have missed a change. */
 const CHECK_MS = 60_000;
 
 export type ImageSession = Pick<NodeSession, "nodeID" | "keepImages" | "askImage">;
@@ -49,7 +49,7 @@ export class ImageProviders {
   readonly #inventories = new WeakMap<ImageSession, Inventory>();
   readonly #timers = new Map<string, Timer>();
   #images: ReadonlyMap<string, PinnedImage> = new Map();
-  /** By the image's ID. */
+  /** The plans of the archives, by the image's ID. */
   #plans: ReadonlyMap<string, ArchivePlan> = new Map();
   /** The `ImageUses` of the last lists, as JSON. */
   #uses = "";
@@ -124,7 +124,7 @@ export class ImageProviders {
     for (const timer of this.#timers.values()) timer.cancel();
   }
 
-  /** With `isCheck`, nodes also get a list that they have already. */
+  /** Sends each node its list of images. With `isCheck`, nodes also get a list that they have already. */
   #sendLists(isCheck = false): void {
     const { store, sessions } = this.#components;
     this.#images = pinnedImages(store.view());
@@ -156,7 +156,10 @@ export class ImageProviders {
     if (this.#images.size + this.#plans.size > 0) this.#soon("plan", PLAN_MS, () => this.#plan());
   }
 
-  /** A node that has not answered may have an archive, or the last copy. Only a check asks for archives without it. */
+  /**
+   * Plans the archives. A node that has not answered may have an archive, or the last copy. Only a check asks for archives
+   * without it.
+   */
   #plan(isCheck = false): void {
     const { store, sessions, clock, isBeingCopied } = this.#components;
     const { isIncomplete } = this;

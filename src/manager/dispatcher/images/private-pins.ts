@@ -34,14 +34,14 @@ interface ImageWithLogin {
 
 export class PrivatePins {
   readonly #components: PrivatePinsComponents;
-  /** By name and login. An ended lookup stays, so that a public image is looked up once. */
+  /** The lookups, by name and login. An ended lookup stays, so that a public image is looked up once. */
   readonly #lookups = new Map<string, AbortController>();
 
   constructor(components: PrivatePinsComponents) {
     this.#components = components;
   }
 
-  /** `needed`: the keys of the images that services and kept releases have. */
+  /** Takes the keys of the images that services and kept releases have. */
   follow(needed: readonly string[]): void {
     const { store, log } = this.#components;
     const pinned = privateImagesIn(store.view());
@@ -61,7 +61,7 @@ export class PrivatePins {
     this.#lookUp(new Map());
   }
 
-  /** Ends all other lookups. */
+  /** Looks these images up, and ends all other lookups. */
   #lookUp(images: ReadonlyMap<string, ImageWithLogin>): void {
     for (const [key, lookup] of this.#lookups) {
       if (images.has(key)) continue;

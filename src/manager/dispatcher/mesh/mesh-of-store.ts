@@ -77,7 +77,7 @@ export function updateMesh(
   return { revision, nodes, networks, networksOf };
 }
 
-/** Includes what was removed from the store, and services that still have tasks. */
+/** Marks everything as changed. That includes what was removed from the store, and services that still have tasks. */
 function everythingIn(
   { nodes, networks, networksOf }: ClusterMesh,
   snapshot: Snapshot,
@@ -96,7 +96,7 @@ class MeshDraft {
   readonly nodes: MapDraft<MeshNode>;
   readonly networksOf: MapDraft<ReadonlySet<string>>;
   readonly #networks: MapDraft<NetworkTable>;
-  /** By network. */
+  /** The services, by network. */
   readonly #services = new Map<string, MapDraft<MeshService>>();
 
   constructor({ nodes, networks, networksOf }: ClusterMesh) {
@@ -115,7 +115,7 @@ class MeshDraft {
     return changed.length === 0 ? networks : new Map([...networks, ...changed]);
   }
 
-  /** Without a configuration the network is removed. */
+  /** Sets a network. Without a configuration the network is removed. */
   setNetwork(
     id: string,
     config: NetworkConfig | undefined,
@@ -151,7 +151,7 @@ class MapDraft<V> {
     return this.#map;
   }
 
-  /** Keeps an equal value. `undefined` removes the key. */
+  /** Sets a key, and keeps an equal value. `undefined` removes the key. */
   set(key: string, value: V | undefined): void {
     if (isDeepStrictEqual(this.#map.get(key), value)) return;
     this.#copy ??= new Map(this.#map);
@@ -161,7 +161,7 @@ class MapDraft<V> {
   }
 }
 
-/** Undefined if the network does not exist. The ingress network has an entry in any case. */
+/** A network's configuration. Undefined if the network does not exist. The ingress network has an entry in any case. */
 function configOf(snapshot: Snapshot, id: string): NetworkConfig | undefined {
   if (id === INGRESS) return ingressConfigOf(snapshot);
   const network = snapshot.get("network", id);
@@ -208,8 +208,8 @@ function mtuOf({ spec }: Network): number | undefined {
 }
 
 /**
- * A node that is down stays in the mesh, since it returns with its address and may be a client meanwhile. A node that left
- * does not.
+ * A node's entry in the mesh. A node that is down stays in the mesh, since it returns with its address and may be a client
+ * meanwhile. A node that left does not.
  */
 function meshNodeOf(node: Node | undefined, family: 4 | 6 | undefined): MeshNode | undefined {
   if (node?.index === undefined || node.ingressAddress === undefined) return undefined;

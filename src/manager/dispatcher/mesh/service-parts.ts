@@ -118,7 +118,10 @@ export function serviceParts(
   return parts;
 }
 
-/** The tasks of a removed service stay in its stack. A task of `weft run` is in that of the service that it imitates. */
+/**
+ * The service's stack. The tasks of a removed service stay in its stack. A task of `weft run` is in that of the service
+ * that it imitates.
+ */
 function stackOfService(service: Service | undefined, [task]: readonly Task[]): string | undefined {
   const labelled = service?.spec ?? (task?.oneOff ?? task)?.serviceAnnotations;
   return labelled && stackOf(labelled);
@@ -129,7 +132,7 @@ function hostPortsOfProxy({ spec }: Service): readonly number[] {
   return ports.flatMap(({ publishedPort = [] }) => publishedPort);
 }
 
-/** A task of an earlier spec listens on that spec's ports. */
+/** The routes' ports of a task whose spec is an earlier one, because it listens on that spec's ports. */
 function otherTargetsOf({ endpoint }: Task, targets: RouteTargets): RouteTargets {
   if (endpoint === undefined || haveSameTargets(endpoint, targets)) return {};
   return present({ httpPort: endpoint.httpPort, httpTargets: endpoint.httpTargets });
@@ -140,7 +143,10 @@ function isPublished(service: Service | undefined): boolean {
   return publishedPorts(service.endpoint, service.spec.taskTemplate).length > 0;
 }
 
-/** Nodes report `starting` when they start the container. As on Swarm, a health check must pass first, but not under Compose. */
+/**
+ * The marks of a starting task's endpoint. Nodes report `starting` when they start the container. As on Swarm, a health
+ * check must pass first, but not under Compose.
+ */
 function startMarksOf({ status, serviceAnnotations }: Task, state: EndpointState) {
   const isStarting = state === "starting" && status.state === "starting";
   const isUnchecked = status.unchecked === true;

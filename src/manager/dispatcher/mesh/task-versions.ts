@@ -3,7 +3,10 @@ import type { Task } from "../../../shared/cluster/objects.ts";
 import { differenceOf } from "../../../shared/cluster/tasks/task-dirty.ts";
 import { isInPhase } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 
-/** From 1 for the oldest. Empty for one version. Scaling and a new placement change no container, and make no version. */
+/**
+ * Each task's version, from 1 for the oldest. Empty for one version. Scaling and a new placement change no container, and
+ * make no version.
+ */
 export function versionsOf(tasks: readonly Task[]): ReadonlyMap<Task, number> {
   const present = tasks
     .filter((task) => isInPhase(task, "starting", "running", "stopping"))

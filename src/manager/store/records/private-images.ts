@@ -6,11 +6,11 @@ import { contentOf, HIDDEN_PREFIX, putRecord, recordID } from "./hidden-secrets.
 const NAME = `${HIDDEN_PREFIX}private-images`;
 const ID = recordID(NAME);
 
-/** Writer: the dispatcher. */
+/** One image whose registry needs a login. Writer: the dispatcher. */
 export interface PrivateImage {
-  /** As `REPOSITORY@DIGEST`. */
+  /** The image's name, as `REPOSITORY@DIGEST`. */
   readonly name: string;
-  /** From the leader's Engine, which has checked the digest. */
+  /** The image's pin, from the leader's Engine, which has checked the digest. */
   readonly pin: PinnedImage;
 }
 

@@ -16,14 +16,14 @@ const [SETTINGS_ID, RESULTS_ID, RESTORES_ID] = [
 ];
 
 export interface RepositoryAccess {
-  /** As restic names it. It may contain a password. */
+  /** The repository as restic names it. It may contain a password. */
   readonly repository: string;
   readonly password: string;
   /** restic's environment, with the credentials for the storage. */
   readonly variables: Readonly<Record<string, string>>;
 }
 
-/** Writer: api. It exists while snapshots are enabled. Times are milliseconds since 1970. */
+/** The settings of snapshots. Writer: api. They exist while snapshots are enabled. Times are milliseconds since 1970. */
 export interface SnapshotSettings extends RepositoryAccess {
   /** A crontab's expression, in UTC. */
   readonly schedule: string;
@@ -33,7 +33,7 @@ export interface SnapshotSettings extends RepositoryAccess {
   readonly requests: number;
 }
 
-/** Writer: snapshots. */
+/** The results of the last snapshot and of the repository's upkeep. Writer: snapshots. */
 export interface SnapshotResults {
   readonly last?: SnapshotRun;
   /** The start of the last snapshot that lacks nothing. */
@@ -42,7 +42,7 @@ export interface SnapshotResults {
   readonly checkedAtMs?: number;
   /** The last attempt at the expiry and the check. */
   readonly upkeepAtMs?: number;
-  /** Present while the expiry or the check fails. */
+  /** The error of the expiry or the check, while that fails. */
   readonly upkeepError?: string;
 }
 
@@ -82,12 +82,12 @@ export interface RestoredCopy {
   readonly source: { readonly resticID: string; readonly file: string };
   readonly nodeID: string;
   readonly users: readonly CopyUser[];
-  /** For a volume that the node has to create. */
+  /** The labels for a volume that the node has to create. */
   readonly labels: Readonly<Record<string, string>>;
   readonly options: Readonly<Record<string, string>>;
 }
 
-/** Writer: api, which begins it; snapshots from then on. */
+/** One restore of a stack or service. Writer: api, which begins it; snapshots from then on. */
 export interface Restore {
   readonly id: string;
   /** The stack or service that the user has named. */

@@ -15,7 +15,7 @@ import type { ImageArchives } from "./image-archives.ts";
 
 /** The pause before another attempt to remove an image that containers still use. */
 const RELEASE_AGAIN_MS = 30_000;
-/** A node leaves its cluster after this time, also if its Engine does not answer. */
+/** The time after which a node leaves its cluster, also if its Engine does not answer. */
 const CLEAR_MS_MAX = 5_000;
 
 export interface KeptImagesComponents {
@@ -89,7 +89,7 @@ export class KeptImages {
     await within(this.#components.clock, CLEAR_MS_MAX, this.#loop.idle());
   }
 
-  /** Does not wait for the Engine. The next daemon repeats an unfinished pass. */
+  /** Stops, and does not wait for the Engine. The next daemon repeats an unfinished pass. */
   stop(): void {
     this.#isStopped = true;
     this.#unwatch();
@@ -120,7 +120,7 @@ export class KeptImages {
     await Promise.all(surplus.map((id) => store.release(id)));
   }
 
-  /** The archive comes from the node's own Engine, which has checked a fetched image. */
+  /** Writes an image's archive. The archive comes from the node's own Engine, which has checked a fetched image. */
   async #archive(image: PinnedImage): Promise<void> {
     const { store, log, fetch } = this.#components;
     const [imageID, abort] = [image.id, new AbortController()];
@@ -143,7 +143,7 @@ export class KeptImages {
     }
   }
 
-  /** After a restart of the Engine, the leader's next list begins another watch. */
+  /** Follows the Engine's changes of images. After a restart of the Engine, the leader's next list begins another watch. */
   async #watch(): Promise<void> {
     const { store, log } = this.#components;
     const watching = new AbortController();

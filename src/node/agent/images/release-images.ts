@@ -12,7 +12,7 @@ import { fixedNameOf, type ImageUses, keyOf } from "../../../shared/protocol/ima
 import type { ImageStore } from "../../engine/image-store.ts";
 
 const FORMAT: FileFormat = { current: 1, since: "0.9.0", migrations: [] };
-/** A build without a release belongs to a deploy that still runs. After this time, that deploy counts as given up. */
+/** The time after which the deploy of a build without a release counts as given up. Until then it may still run. */
 export const UNRELEASED_MS_MAX = 6 * 3_600_000;
 /** The pause before another attempt to remove an image that containers still use. */
 const REMOVE_AGAIN_MS = 30_000;
@@ -37,7 +37,7 @@ export class ReleaseImages {
   /** The recent pulls without a release, each with its time. A deploy pulls before it commits. */
   readonly #pulls = new Map<string, number>();
   #expiry: Timer | undefined;
-  /** Nothing is removed without the leader's lists. */
+  /** The leader's lists of the images in use. Nothing is removed without them. */
   #uses: Readonly<Record<keyof ImageUses, ReadonlySet<string>>> | undefined;
 
   constructor(components: ReleaseImagesComponents) {
@@ -53,7 +53,7 @@ export class ReleaseImages {
     });
   }
 
-  /** Undefined if the node has left its cluster. */
+  /** Takes the leader's lists, which are undefined if the node has left its cluster. */
   follow(uses: ImageUses | undefined): void {
     this.#uses = uses && { ofReleases: new Set(uses.ofReleases), needed: new Set(uses.needed) };
     this.#loop.markDirty();
@@ -94,7 +94,10 @@ export class ReleaseImages {
     for (const result of results) if (result.status === "rejected") throw result.reason;
   }
 
-  /** A build becomes removable with its release, or when its deploy counts as given up. */
+  /**
+   * Notes the builds that this node may remove. A build becomes removable with its release, or when its deploy counts as
+   * given up.
+   */
   #adoptBuilds(builds: readonly string[]): void {
     const { clock } = this.#components;
     const nowMs = clock.monotonic();
@@ -111,7 +114,10 @@ export class ReleaseImages {
     this.#expiry = clock.timer("unreleased-build", dueMs, () => this.#loop.markDirty());
   }
 
-  /** A pull becomes removable only with its release. Any other one was for a service of Docker's own commands. */
+  /**
+   * Notes the pulled images that this node may remove. A pull becomes removable only with its release. Any other one was
+   * for a service of Docker's own commands.
+   */
   #adoptPulls(): void {
     const nowMs = this.#components.clock.monotonic();
     for (const [name, sinceMs] of this.#pulls) {
@@ -139,7 +145,7 @@ export class ReleaseImages {
   }
 }
 
-/** Without the file, the node only keeps some images longer. */
+/** Reads the names from the file. Without the file, the node only keeps some images longer. */
 function readNames({ path, log }: ReleaseImagesComponents): readonly string[] {
   try {
     const text = readIfPresent(path);

@@ -67,7 +67,10 @@ export class TaskImage {
     }
   }
 
-  /** The cluster has a copy of an image with a digest, if its registry needs a login. */
+  /**
+   * Pulls the image, or copies it from another node. The cluster has a copy of an image with a digest, if its registry
+   * needs a login.
+   */
   async #pullOrCopy(
     assignment: TaskAssignment,
     machine: string,

@@ -36,7 +36,7 @@ export interface Delivery {
   readonly root: FileOwner;
   /** The task is among the first after a move to this node. `hasRun`: its predecessor has run with the same files. */
   readonly move?: { readonly id: string; readonly hasRun: boolean };
-  /** Set in an undo, which sets a conflicting file aside. Its new name has this ID, so no web client can guess it. */
+  /** The ID of an undo, which sets a conflicting file aside. Its new name has this ID, so no web client can guess it. */
   readonly undoID?: string;
 }
 

@@ -107,7 +107,10 @@ export class ProjectDirectories {
   }
 }
 
-/** The tasks of a move mount these volumes too. They have no tracked files, and must not count as a release without any. */
+/**
+ * The task's volumes that replace directories of its project. The tasks of a move mount these volumes too. They have no
+ * tracked files, and must not count as a release without any.
+ */
 function directoriesOf(task: Task): readonly Mount[] {
   if (!isComposeService(asReplica(task).serviceAnnotations.labels)) return [];
   return task.spec.containerSpec.mounts?.filter(replacesDirectory) ?? [];

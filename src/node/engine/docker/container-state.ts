@@ -23,7 +23,7 @@ export const LEFT_BEHIND = /already exists in network/;
 /** The failed checks in a row after which the Engine calls a container unhealthy, unless its check names a number. */
 const DEFAULT_RETRIES = 3;
 
-/** Undefined for containers that belong to no task. */
+/** The container's state. Undefined for containers that belong to no task. */
 export function containerStateOf(inspected: unknown): ContainerState | undefined {
   const { Id: containerID, State, Config, Mounts, NetworkSettings } = decodeContainer(inspected);
   const taskID = Config.Labels[TASK_LABEL];
@@ -101,14 +101,14 @@ function exposedOf(ports: Json): readonly string[] | undefined {
   return keys.length === 0 ? undefined : keys;
 }
 
-/** The test `NONE` turns off the image's health check. */
+/** Whether the test is a health check. The test `NONE` turns off the image's health check. */
 export function isCheck([kind = "NONE"]: readonly string[]): boolean {
   return kind !== "NONE";
 }
 
 /**
- * The Engine calls a container unhealthy whenever it ends its checks, as in `docker pause`, and until the next check
- * passes. Such a container awaits a result, like one that starts.
+ * The container's health. The Engine calls a container unhealthy whenever it ends its checks, as in `docker pause`, and
+ * until the next check passes. Such a container awaits a result, like one that starts.
  */
 function healthOf(
   {

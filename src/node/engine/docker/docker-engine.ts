@@ -79,15 +79,15 @@ import { endedUsersOf, namedVolumes } from "./volume-removal.ts";
 
 /** The Engine's refusal to start a container whose network was pruned. */
 const NETWORK_LOST = /\bnetwork \S+ not found/;
-/** Added to the grace period of a stop. Without its network driver the Engine waits 15 s on each call. */
+/** The time that is added to the grace period of a stop. Without its network driver the Engine waits 15 s on each call. */
 const STOP_MARGIN_MS = 120_000;
-/** Containers that cannot be inspected within this have the state from the Engine's list. */
+/** The time for an inspection. After it, a container has the state from the Engine's list. */
 const INSPECT_TIMEOUT_MS = 5_000;
-/** A new connection without an answer in this time waits in systemd's socket for the next Engine. */
+/** The time for an answer on a new connection. Without one, it waits in systemd's socket for the next Engine. */
 const ACCEPT_MS_MAX = 2_000;
 /** Length of the ID that the Engine gives a container as its hostname. */
 const HOSTNAME_CHARACTERS = 12;
-/** An Engine that shuts down has ended within this time. A later error of this kind is the task's failure. */
+/** The time within which an Engine that shuts down has ended. A later error of this kind is the task's failure. */
 const ENDING_MS_MAX = 60_000;
 
 export interface DockerEngineComponents {
@@ -106,7 +106,7 @@ export interface DockerEngineInit {
   readonly genericResources?: readonly GenericResource[] | undefined;
   /** Refuses containers with options from the labels `weft.container.*`. */
   readonly forbidsContainerOptions?: boolean;
-  /** Docker's own by default. */
+  /** The directories of plugins, Docker's own by default. */
   readonly pluginDirectories?: PluginDirectories;
 }
 
@@ -127,7 +127,10 @@ export class DockerEngine implements Engine {
   readonly #hosts: HostsFiles | undefined;
   /** Containers that this process has completed and not started yet. */
   readonly #completed = new Set<string>();
-  /** By task. A second request at the same time would fail with a conflict before the Engine shows the container. */
+  /**
+   * The running creations, by task. A second request at the same time would fail with a conflict before the Engine shows
+   * the container.
+   */
   readonly #creating = new Map<string, Promise<string>>();
   /** The Engine's list of managed plugins at the last description. */
   #plugins = "";
@@ -135,7 +138,7 @@ export class DockerEngine implements Engine {
   #pluginChanges: number | undefined;
   /** The Engine's settings during one reading of its events. */
   #known: { readonly reading: number; readonly settings: Promise<EngineSettings> } | undefined;
-  /** From the last description. */
+  /** The Engine's data directories, from the last description. */
   #dataDirectories: readonly string[] = [];
   /** The names of the drivers and legacy plugins that the Engine had loaded then. */
   #loaded: readonly string[] = [];
@@ -175,7 +178,10 @@ export class DockerEngine implements Engine {
     return this.#forbidsOptions ? { ...description, forbidsContainerOptions: true } : description;
   }
 
-  /** A stopping Engine closes its listener before it signals its containers. Version 20.10 still serves kept connections. */
+  /**
+   * Whether the Engine accepts new connections. A stopping Engine closes its listener before it signals its containers.
+   * Version 20.10 still serves kept connections.
+   */
   acceptsClients(): Promise<boolean> {
     return this.#client.ping({ ownConnection: true, timeoutMs: ACCEPT_MS_MAX }).then(
       () => true,
@@ -187,7 +193,10 @@ export class DockerEngine implements Engine {
     return (await this.#hasOtherManagedPlugins()) || (await this.#hasNewLegacyPlugin());
   }
 
-  /** The Engine loads a legacy plugin at its first use, without an event. It is asked only while it lacks one. */
+  /**
+   * Whether the Engine has loaded a further legacy plugin. The Engine loads a legacy plugin at its first use, without an
+   * event. It is asked only while it lacks one.
+   */
   async #hasNewLegacyPlugin(): Promise<boolean> {
     const installed = await legacyPluginNames(this.#pluginDirectories);
     const awaited = installed.filter(
@@ -253,7 +262,7 @@ export class DockerEngine implements Engine {
     return this.#networks.ensureLocal(network);
   }
 
-  /** Succeeds also if it is gone. */
+  /** Removes a network. Succeeds also if it is gone. */
   removeNetwork(name: string): Promise<void> {
     return this.#networks.remove(name);
   }
@@ -338,7 +347,8 @@ export class DockerEngine implements Engine {
   }
 
   /**
-   * Containers that cannot be inspected, as during a start or with a hanging volume, have the state from the Engine's list.
+   * Lists the tasks' containers. Containers that cannot be inspected, as during a start or with a hanging volume, have the
+   * state from the Engine's list.
    */
   async list(recorded?: ReadonlySet<string>): Promise<readonly ContainerState[]> {
     const rows = await this.#rowsAndSweep();
@@ -429,7 +439,10 @@ export class DockerEngine implements Engine {
     await this.#hosts.write(config, { hostname, hostGateway }, await this.containerRoot());
   }
 
-  /** Tasks share one answer until the Engine may have restarted, because it starts two programs for each. */
+  /**
+   * The Engine's settings. Tasks share one answer until the Engine may have restarted, because it starts two programs for
+   * each.
+   */
   #settings(): Promise<EngineSettings> {
     const { reading } = this.#events;
     if (reading !== undefined && reading === this.#known?.reading) return this.#known.settings;
@@ -439,7 +452,10 @@ export class DockerEngine implements Engine {
     return settings;
   }
 
-  /** A daemon that crashed may have left a container without some of its networks. Its hosts file is empty. */
+  /**
+   * Throws for a container that was not created completely. A daemon that crashed may have left a container without some
+   * of its networks. Its hosts file is empty.
+   */
   async #refuseIncomplete(containerID: string): Promise<void> {
     if (this.#hosts === undefined) return;
     const { Mounts } = decodeContainer(await this.#inspect(containerID));
@@ -473,7 +489,10 @@ export class DockerEngine implements Engine {
     }
   }
 
-  /** The container's name belongs to the task. So a conflict shows that an earlier attempt has created it. */
+  /**
+   * Creates the container, or adopts the one that exists. The container's name belongs to the task. So a conflict shows
+   * that an earlier attempt has created it.
+   */
   async #createOrAdopt(config: ContainerConfig): Promise<string> {
     const hasOwnFiles = config.mounts.some(({ isOwnFile }) => isOwnFile === true);
     const usesSELinux = hasOwnFiles && (await this.#settings()).usesSELinux;

@@ -22,8 +22,8 @@ export async function withEarlyChecks(
 }
 
 /**
- * The start interval applies only in the start period, in which failures do not count. That period lasts until the first check
- * that would count without these times, so a slow program loses no attempt.
+ * The times with which a check begins early. The start interval applies only in the start period, in which failures do not
+ * count. That period lasts until the first check that would count without these times, so a slow program loses no attempt.
  * Undefined if there is no check, or if the service or its image has chosen a start interval.
  */
 export function earlyTimes(

@@ -14,7 +14,7 @@ import { request as httpRequest } from "../../../base/net/node-http.ts";
 import { decodeInfo, decodeRefusal } from "../../../shared/docker/engine-objects.ts";
 import { KEPT_ONLY, KeptConnections, StaleConnectionError } from "./kept-connections.ts";
 
-/** A smaller chunk of a streamed answer is joined with those that have arrived behind it. */
+/** The size below which a chunk of a streamed answer is joined with those that have arrived behind it. */
 const SMALL_CHUNK_BYTES = 4_096;
 /** The newest API version that this code supports. Older Engines get their own version. */
 const NEWEST_API_VERSION = "1.51";
@@ -311,7 +311,10 @@ function refusalText(body: string): string | undefined {
   }
 }
 
-/** The Engine sends each log line as a chunk of HTTP, and Node.js passes these on one at a time. */
+/**
+ * Joins a chunk with the buffered ones. The Engine sends each log line as a chunk of HTTP, and Node.js passes these on one
+ * at a time.
+ */
 function withBuffered(chunk: Buffer, response: IncomingMessage): Buffer {
   // A larger read would raise the stream's limit.
   const bytes = Math.min(response.readableLength, response.readableHighWaterMark);

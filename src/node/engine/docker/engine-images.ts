@@ -34,7 +34,10 @@ import { jsonLines } from "./json-lines.ts";
 import { TrackedImages } from "./tracked-images.ts";
 import { withoutTags } from "./untagged-archive.ts";
 
-/** No registry can have this name (RFC 6761). The tag is the image's ID in the cluster, which may not be this Engine's. */
+/**
+ * The repository of Weft's marks. No registry can have this name (RFC 6761). The tag is the image's ID in the cluster,
+ * which may not be this Engine's.
+ */
 const REPOSITORY = "weft.invalid/kept";
 const DIGEST_PREFIX = "sha256:";
 const LOADED = "Loaded image ID: ";

@@ -22,7 +22,7 @@ export class HeldLayers {
   readonly changes = new ImageChanges();
   readonly #client: EngineClient;
   readonly #exports: Pick<ImageExports, "describe">;
-  /** By the image's ID, the newest last. */
+  /** The layers by the image's ID, the newest last. */
   #images = new Map<string, Layers>();
 
   constructor(client: EngineClient, exports: Pick<ImageExports, "describe">) {
@@ -30,7 +30,7 @@ export class HeldLayers {
     this.#exports = exports;
   }
 
-  /** Beyond the limit, the layers of the newest images count. */
+  /** The keys of the Engine's layers. Beyond the limit, the layers of the newest images count. */
   async keys(): Promise<readonly string[]> {
     await this.changes.read((changed) => (changed ? this.#inspect(changed) : this.#list()));
     const all = new Set([...this.#images.values()].reverse().flatMap(({ keys }) => keys));
@@ -51,7 +51,7 @@ export class HeldLayers {
     return layers.blobs.slice(0, diffIDs.length);
   }
 
-  /** The Engine lists the newest images first. */
+  /** Reads all images. The Engine lists the newest images first. */
   async #list(): Promise<void> {
     const rows = decodeImageRows(await this.#client.call("GET", "/images/json"));
     const entries = rows.map(async ({ Id }) => [Id, await this.#layersOf(Id)] as const);

@@ -47,7 +47,7 @@ export interface HostsFileInit {
   readonly hostGateway?: string | undefined;
 }
 
-/** Users' entries come first, as in the Engine's file, so that they have priority. */
+/** The file's text. Users' entries come first, as in the Engine's file, so that they have priority. */
 export function hostsFile(config: ContainerConfig, init: HostsFileInit): string {
   const { networks = [], extraHosts = [], sysctls = {} } = config;
   const { hostname, hostGateway = "" } = init;

@@ -1,10 +1,10 @@
 /** Collects the images that the Engine's events name, so that a reader inspects those and needs no new list. */
 
-/** Beyond so many images, a list costs less than their inspections. */
+/** The number of changed images beyond which a list costs less than their inspections. */
 const CHANGES_MAX = 1_000;
 
 export class ImageChanges {
-  /** IDs, and the names of pulls. Undefined if a change may be missing. */
+  /** The changed images' IDs, and the names of pulls. Undefined if a change may be missing. */
   #changed: Set<string> | undefined;
   #isWatched = false;
 
@@ -13,13 +13,13 @@ export class ImageChanges {
     this.lose();
   }
 
-  /** The event of a prune names no image. */
+  /** Notes a changed image. The event of a prune names no image. */
   note(image: string | undefined): void {
     if (!image || this.#changed?.size === CHANGES_MAX) this.lose();
     else this.#changed?.add(image);
   }
 
-  /** The reader's next turn needs a list. */
+  /** Notes that a change may be missing, so the reader's next turn needs a list. */
   lose(): void {
     this.#changed = undefined;
   }

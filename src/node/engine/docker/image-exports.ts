@@ -49,7 +49,7 @@ export class ImageExports {
     return this.#export(image, blobs, { pushes: 1, signal });
   }
 
-  /** Reads no layer. Only for containerd's store, whose API does not show an image's blobs. */
+  /** Describes an image without reading a layer. It is only for containerd's store, whose API does not show an image's blobs. */
   describe(image: DockerImage, signal: AbortSignal): Promise<ImageParts> {
     return this.#export(image, new DescribedBlobs(), { pushes: 2, signal });
   }
@@ -98,7 +98,7 @@ export class ImageExports {
     }
   }
 
-  /** The tag goes last, because `sweep` finds the certificate by it. */
+  /** Removes what a push has needed. The tag goes last, because `sweep` finds the certificate by it. */
   async #cleanUp(name: string): Promise<void> {
     await distrust(this.#folderOf(name));
     await this.#untag(name);
@@ -108,7 +108,7 @@ export class ImageExports {
     return join(this.#certificates, dirname(name));
   }
 
-  /** The Engine removes an image together with its last name. So that name first moves to an empty image. */
+  /** Removes a name. The Engine removes an image together with its last name. So that name first moves to an empty image. */
   async #untag(name: string): Promise<void> {
     const image = await inspectImage(this.#client, name);
     if (image === undefined) return;
@@ -126,7 +126,7 @@ async function* emptyTar(): AsyncIterable<Uint8Array> {
   yield EMPTY_TAR;
 }
 
-/** containerd's store also pushes an index, attestations, and the manifests of other platforms. */
+/** The parts of the pushed image. containerd's store also pushes an index, attestations, and the manifests of other platforms. */
 async function partsOf(
   { Architecture, RootFS }: DockerImage,
   target: PushTarget,

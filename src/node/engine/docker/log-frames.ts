@@ -13,7 +13,7 @@ const MAX_FRAME_BYTES = 16 * 1024 * 1024;
 /** Longer lines of a terminal are passed on in parts. */
 const MAX_LINE_BYTES = 64 * 1024;
 const NEWLINE = 10;
-/** The frames of one batch. A reader that merges many logs holds a batch of each. */
+/** The number of frames in one batch. A reader that merges many logs holds a batch of each. */
 const BATCH_FRAMES_MAX = 100;
 
 /** Returns the frame that begins at this offset, and its end. Undefined if it is incomplete. */

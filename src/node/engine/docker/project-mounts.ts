@@ -87,7 +87,10 @@ async function isEmpty(path: string): Promise<boolean> {
   return (await directory.read()) === null;
 }
 
-/** Engines before 23 ignore `CreateMountpoint`. The Engine reports a path that cannot be made. */
+/**
+ * Creates the source of a bind mount. Engines before 23 ignore `CreateMountpoint`. The Engine reports a path that cannot
+ * be made.
+ */
 async function createSource({ source = "" }: ContainerMount): Promise<void> {
   await stat(source)
     .catch(() => mkdir(source, { recursive: true, mode: 0o755 }))

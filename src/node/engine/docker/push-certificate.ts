@@ -14,7 +14,7 @@ export const LOOPBACK = "127.0.0.1";
 const FILE = "weft-export.crt";
 const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" } as const;
 
-/** Both as PEM. The key stays in memory. */
+/** A certificate and its key, both as PEM. The key stays in memory. */
 export interface PushCertificate {
   readonly cert: string;
   readonly key: string;
@@ -45,7 +45,7 @@ export async function trust(folder: string, { cert }: PushCertificate): Promise<
   await writeFile(join(folder, FILE), cert);
 }
 
-/** A folder with files of the user stays. */
+/** Removes the certificate. A folder with files of the user stays. */
 export async function distrust(folder: string): Promise<void> {
   await rm(join(folder, FILE), { force: true });
   await rmdir(folder).catch(() => {});

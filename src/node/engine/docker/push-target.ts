@@ -18,14 +18,14 @@ const BASE = `/v2/${EXPORT_PATH}/`;
 type Answer = readonly [status: number, headers?: OutgoingHttpHeaders];
 
 export class PushTarget implements Disposable {
-  /** An image for several platforms has several. */
+  /** The pushed manifests. An image for several platforms has several. */
   readonly manifests: Descriptor[] = [];
   readonly #blobs: BlobStore;
   readonly #server: Server;
   readonly #password = randomBytes(24).toString("hex");
   readonly #failed = new AbortController();
 
-  /** Without a certificate, the target speaks plain HTTP. */
+  /** Begins to listen. Without a certificate, the target speaks plain HTTP. */
   static async open(blobs: BlobStore, certificate?: PushCertificate): Promise<PushTarget> {
     const target = new PushTarget(blobs, certificate);
     await once(target.#server.listen(0, LOOPBACK), "listening");
@@ -97,7 +97,7 @@ export class PushTarget implements Disposable {
     }
   }
 
-  /** The hashes keep the time of the comparison from showing the password. */
+  /** Whether the request has the password. The hashes keep the time of the comparison from showing the password. */
   #isAuthorized({ headers }: IncomingMessage): boolean {
     const expected = `Basic ${btoa(`${USERNAME}:${this.#password}`)}`;
     return hash("sha256", headers.authorization ?? "") === hash("sha256", expected);

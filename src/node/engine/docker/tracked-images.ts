@@ -10,11 +10,11 @@ import type { EngineClient } from "./engine-client.ts";
 import { ImageChanges } from "./image-changes.ts";
 import { inspectImage } from "./inspect-image.ts";
 
-/** Marks, builds and exports. The Engine filters before it measures. A row then lacks the image's other names. */
+/** The filter for marks, builds and exports. The Engine filters before it measures. A row then lacks the image's other names. */
 const OWN_NAMES = JSON.stringify({
   reference: ["weft.invalid/*", "weft.invalid/*/*", `127.0.0.1:*/${EXPORT_PATH}`],
 });
-/** All descriptions are renewed after this time. Some changes have no event, such as BuildKit's tags on older Engines. */
+/** The time after which all descriptions are renewed. Some changes have no event, such as BuildKit's tags on older Engines. */
 export const RENEW_MS = 300_000;
 
 export class TrackedImages {
@@ -22,7 +22,7 @@ export class TrackedImages {
   readonly #client: EngineClient;
   readonly #clock: Clock;
   readonly #turns = new Serial();
-  /** By the Engine's ID. */
+  /** The descriptions, by the Engine's ID. */
   readonly #images = new Map<string, DockerImage>();
   #listedMs = 0;
 

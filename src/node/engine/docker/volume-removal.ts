@@ -8,7 +8,7 @@ import type { NamedVolume } from "../../../shared/protocol/assignment.ts";
 import type { EngineClient } from "./engine-client.ts";
 import { isAnonymous } from "./engine-volumes.ts";
 
-/** A container in one of these states runs no program. A task that could not start has the first one. */
+/** The states in which a container runs no program. A task that could not start has the first one. */
 const IDLE_STATES: ReadonlySet<string> = new Set(["created", "exited", "dead", "removing"]);
 
 const decodeVolumes = decoder(

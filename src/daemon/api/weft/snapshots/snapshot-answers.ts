@@ -2,7 +2,7 @@
 import type { Treatment } from "../../../../manager/snapshots/inventory.ts";
 
 export interface SnapshotStatusAnswer {
-  /** Without its password. Absent while snapshots are disabled. */
+  /** The repository's address without its password. Absent while snapshots are disabled. */
   readonly Repository?: string;
   readonly Schedule?: string;
   readonly Next?: string;
@@ -14,13 +14,13 @@ export interface SnapshotStatusAnswer {
 
 export interface SnapshotRunAnswer {
   readonly ID: string;
-  /** It has begun after the request with this number. */
+  /** The number of the last request before its start. */
   readonly Request: number;
   readonly Volumes: number;
   readonly Bytes: number;
   /** The longest pause. */
   readonly PauseMs: number;
-  /** Empty if it is complete. */
+  /** Its problems. Empty if it is complete. */
   readonly Problems: readonly string[];
 }
 
@@ -41,7 +41,7 @@ export interface SnapshotsEnabledAnswer extends SnapshotStatusAnswer {
     readonly Volume: string;
     readonly Node: string;
     readonly Treatment: Treatment;
-    /** Absent if the node has not measured it. */
+    /** The copy's size. Absent if the node has not measured it. */
     readonly Bytes?: number;
   }[];
   readonly Warnings: readonly string[];
@@ -50,14 +50,14 @@ export interface SnapshotsEnabledAnswer extends SnapshotStatusAnswer {
 export interface SnapshotListAnswer {
   /** This cluster's ID. */
   readonly Cluster: string;
-  /** The oldest comes first. */
+  /** The snapshots, the oldest first. */
   readonly Snapshots: readonly {
     readonly ID: string;
     readonly Time: string;
     readonly Cluster: string;
     readonly Bytes: number;
     readonly Volumes: readonly string[];
-    /** Volumes, and "cluster state". */
+    /** What the snapshot lacks: volumes, and "cluster state". */
     readonly Missing: readonly string[];
     /** It has the files that a restore has replaced. */
     readonly IsBeforeRestore: boolean;
@@ -68,6 +68,6 @@ export interface RestorePlanAnswer {
   /** The snapshot's time. */
   readonly Time: string;
   readonly Plan: readonly string[];
-  /** Present if the restore has begun, with this request or an earlier one. */
+  /** The restore's ID, if it has begun, with this request or an earlier one. */
   readonly ID?: string;
 }

@@ -26,9 +26,9 @@ import type { SnapshotsEnabledAnswer } from "./snapshot-answers.ts";
 import { statusOf, withRepository } from "./snapshots.ts";
 
 const NIGHTLY = "0 3 * * *";
-/** The settings are one object of the store, and restic's environment. */
+/** The size of the settings, which are one object of the store, and restic's environment. */
 const ACCESS_BYTES_MAX = 64 * 1024;
-/** restic would prefer these to the stored repository and password. */
+/** The variables that restic would prefer to the stored repository and password. */
 const OVERRIDING = /^RESTIC_(REPOSITORY|PASSWORD)(_FILE|_COMMAND)?$/;
 
 const enableRequest = struct("SnapshotSettings", {
@@ -76,7 +76,7 @@ export async function postSnapshotsDisable({ context }: ApiCall): Promise<Answer
   return { status: 200, body: {} };
 }
 
-/** The values that a request leaves out stay, unless it names another repository. */
+/** The repository's access after a request. The values that a request leaves out stay, unless it names another repository. */
 export function accessOf(
   request: Decoded<typeof enableRequest>,
   old: RepositoryAccess | undefined,

@@ -28,7 +28,7 @@ import type {
   SnapshotStatusAnswer,
 } from "./snapshot-answers.ts";
 
-/** restic is ended after this time, because its newer versions try a dead server for a quarter of an hour. */
+/** The time after which restic is ended, because its newer versions try a dead server for a quarter of an hour. */
 const REPOSITORY_MS_MAX = 120_000;
 
 export function getSnapshotStatus({ context }: ApiCall): Answer {
@@ -76,7 +76,7 @@ export async function postSnapshot({ context }: ApiCall): Promise<Answer> {
   return { status: 200, body: { Request } };
 }
 
-/** With `name`, only the snapshots and volumes of that stack or service. */
+/** Lists the repository's snapshots. With `name`, only the snapshots and volumes of that stack or service. */
 export async function listSnapshots(call: ApiCall): Promise<Answer> {
   const snapshot = requireLeader(call.context).store.view();
   const name = call.query.get("name");

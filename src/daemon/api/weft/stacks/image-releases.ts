@@ -46,7 +46,7 @@ const newImages = list(
     choice: optional("choice", imageChoice),
   }),
 );
-/** The registry's error is cut here. */
+/** The length at which the registry's error is cut. */
 const ERROR_LENGTH_MAX = 300;
 
 const imagesRequest = struct("weft.ImagesRequest", {

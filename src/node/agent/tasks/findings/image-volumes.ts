@@ -6,7 +6,7 @@ import type { TaskFindings, TaskSpec } from "../../../../shared/cluster/objects.
 import { keepsData } from "../../../../shared/cluster/tasks/failover.ts";
 import { isTemporaryPath } from "../../../../shared/cluster/volumes/temporary-paths.ts";
 
-/** A mount of a parent directory does not replace the image's volume. */
+/** The findings about the image's `VOLUME`s. A mount of a parent directory does not replace the image's volume. */
 export function imageVolumeFindings(
   paths: readonly string[],
   spec: TaskSpec,
