@@ -21,7 +21,7 @@ export interface Tracked {
   readonly absent: readonly string[];
 }
 
-/** Undefined outside a repository, and without Git. */
+/** Asks Git for the tracked files. Undefined outside a repository, and without Git. */
 export async function trackedIn(directory: string, name = "."): Promise<Tracked | undefined> {
   if (!existsSync(directory)) {
     const parent = dirname(directory);
@@ -72,7 +72,7 @@ function repositoryOf(url: string): string {
   return path.split("/").filter(Boolean).slice(-2).join("/").toLowerCase();
 }
 
-/** Undefined outside a repository, and without Git. */
+/** Runs Git, and resolves with its output. Undefined outside a repository, and without Git. */
 async function git(directory: string, ...args: readonly string[]): Promise<string | undefined> {
   // A hook of Git sets GIT_DIR, which would make this directory the top of the repository.
   const { GIT_DIR: _, GIT_WORK_TREE: __, GIT_INDEX_FILE: ___, ...kept } = process.env;
