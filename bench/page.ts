@@ -16,6 +16,7 @@ import { summarizeOverload } from "./overload/table.ts";
 import type { Report } from "./report.ts";
 import { summarizeScale } from "./scale/table.ts";
 import { summarizeSize } from "./size/table.ts";
+import { renderSnapshots } from "./snapshots/table.ts";
 import { renderStarts } from "./starts/table.ts";
 import { summarizeSwarm } from "./swarm/table.ts";
 
@@ -28,6 +29,7 @@ export const PAGE_TABLES = {
   control: ({ control }) => control && summarizeControl(control),
   idle: ({ idle }) => idle && renderIdle(idle),
   starts: ({ starts }) => starts && renderStarts(starts),
+  snapshots: ({ snapshots }) => snapshots && renderSnapshots(snapshots),
   drains: ({ drains }) => drains && summarizeDrains(drains),
   failures: ({ failures }) => failures && summarizeFailures(failures),
   overload: ({ overload }) => overload && summarizeOverload(overload),
