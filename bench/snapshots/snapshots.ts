@@ -1,8 +1,9 @@
 /** The part "snapshots": `weft snapshot now` for a worker's volume, compared with tar into restic on one host. */
 import { cpSync, writeFileSync } from "node:fs";
 import { readFile, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { REPOSITORY } from "../../src/lab/directories.ts";
 import type { Host } from "../../src/lab/host.ts";
-import { snapshot, succeeded } from "../../test/support/snapshots.ts";
 import { Swarm } from "../../test/support/swarm.ts";
 import { withCPUTime } from "../cpu.ts";
 import type { Progress } from "../progress.ts";
@@ -44,7 +45,8 @@ async function measure(megabytes: number): Promise<SnapshotResult> {
   await using swarm = await Swarm.create({ hosts: 2, clients: 0, images: ["busybox"] });
   const [manager, worker] = [swarm.manager, swarm.host(2)];
   const sh = (host: Host, script: string) => host.execOk(["sh", "-ec", script], WAIT);
-  const run = (...args: readonly string[]) => succeeded(snapshot(manager, ...args));
+  const run = (...args: readonly string[]) =>
+    manager.execOk([join(REPOSITORY, "bin/weft"), "snapshot", ...args], WAIT);
   const options = ["--label", "weft.snapshot=pause", "--constraint", "node.hostname==n2"];
   await swarm.create("app", ...options, "--mount", "src=data,dst=/data", "busybox", "sleep", "1d");
   const data = "/var/lib/docker/volumes/data/_data";
