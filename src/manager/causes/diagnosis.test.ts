@@ -141,6 +141,26 @@ describe("tasks that end", () => {
     assert.equal(errorOf("t1"), undefined);
   });
 
+  it("do not give the error of an undone version to the task that serves", async () => {
+    const rejected: TaskInit = {
+      state: "rejected",
+      desiredState: "shutdown",
+      status: { err: "a conflict" },
+      specVersion: { index: 7 },
+      spec: { ...web().spec.taskTemplate, containerSpec: { image: "undone" } },
+    };
+    for (const tasks of [
+      [exited(1), successor(1, { id: "serving" }), rejected],
+      [exited(1), rejected, successor(1, { id: "serving" })],
+    ]) {
+      const { condition, problems, errorOf } = await examine(web(), tasks);
+      assert.deepEqual(
+        [condition, problems, errorOf("serving")],
+        ["warning", ["the program exits with status 1"], undefined],
+      );
+    }
+  });
+
   it("are a crash loop even without a task history", async () => {
     const { problems, fix } = await examine(web(), [successor(3)]);
     assert.deepEqual(problems, ["the task fails, 3 times in a row"]);

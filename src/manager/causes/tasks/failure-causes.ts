@@ -7,7 +7,7 @@ import type { ServiceSpec } from "../../../shared/cluster/objects.ts";
 import { isJob, isTerminal, type Task } from "../../../shared/cluster/objects.ts";
 import { canaryWaitOf } from "../../../shared/cluster/services/canary.ts";
 import { isOneShot } from "../../../shared/cluster/services/one-shot.ts";
-import { isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
+import { isSameTemplate, isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   dueMsOf,
@@ -78,10 +78,16 @@ function failingSlot(subject: Subject, slot: Slot): FailingSlot | undefined {
   if (last.status.state === "complete") return undefined;
   if (isFinal) return { failure: STOPPED, inRow: 1, isFinal, tasks: [last] };
   if (!isBetweenCrashes(last, nowMs) || isTerminal(last.status.state)) return undefined;
-  const failed = slot.tasks.findLast(hasFailed);
+  const failed = failedBefore(slot, last);
   return failed === undefined
     ? { failure: FORGOTTEN, inRow, isFinal, tasks: [last] }
     : { failure: failureOf(failed), inRow, isFinal, tasks: [failed, last] };
+}
+
+/** The failed task that this one follows. The slot may also have the failed tasks of an undone version, before and after it. */
+function failedBefore({ tasks }: Slot, task: Task): Task | undefined {
+  const failed = tasks.slice(0, tasks.indexOf(task)).filter(hasFailed);
+  return failed.findLast(({ spec }) => isSameTemplate(spec, task.spec)) ?? failed.at(-1);
 }
 
 /** The task with which a worker has just exited with 0. It gets a remark, because a server that detaches itself looks the same. */
