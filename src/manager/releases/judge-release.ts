@@ -9,7 +9,13 @@ import { rollbackOf } from "../causes/services/update-causes.ts";
 import { storedMountsOfTask } from "../orchestrator/placement/stored-files.ts";
 import { hasFailed } from "../orchestrator/slots/task-end.ts";
 import { isOfLatestSpec, unmetDependencies } from "../orchestrator/start-order/dependencies.ts";
-import type { Failure, Release, ServiceChange, WayBack } from "../store/records/releases.ts";
+import {
+  type Failure,
+  isUndoneBy,
+  type Release,
+  type ServiceChange,
+  type WayBack,
+} from "../store/records/releases.ts";
 import type { Snapshot } from "../store/store.ts";
 import { servicesOfStack } from "./running-release.ts";
 import { failureIn, works } from "./service-failure.ts";
@@ -60,7 +66,7 @@ export function judgeRelease(
     if (each.hasPassed) return [];
     const countsFromMs = Math.max(Date.parse(release.createdAt), ...starts.toSpliced(at, 1));
     const failure = failureIn({ snapshot, nowMs, countsFromMs }, each.service, pauses(each.name));
-    return failure ? { failure, undoes: each.before !== "nothing" && !pauses(each.name) } : [];
+    return failure ? { failure, undoes: isUndoneBy(release, each) } : [];
   });
   const first = failed.find(({ undoes }) => undoes) ?? failed[0];
   if (first !== undefined) return { kind: "failed", ...first };

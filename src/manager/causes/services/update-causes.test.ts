@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SimulatedCluster } from "../../orchestrator/testing/simulated-cluster.ts";
+import { body, ReleasedStack } from "../../releases/testing/released-stack.ts";
 import { diagnoser } from "../diagnosis.ts";
 
 test("a rollback keeps its cause after it has removed the failed task's slot", async () => {
@@ -26,5 +27,28 @@ test("a rollback keeps its cause after it has removed the failed task's slot", a
   assert.deepEqual(
     diagnoser(snapshot, clock.now())(service).causes.map(({ problem }) => problem),
     ["the last update was rolled back: No such image: v2"],
+  );
+});
+
+test("a paused update gets the advice to roll back only if no undo follows", async () => {
+  const adviceWith = async (more: Record<string, object>) => {
+    await using stack = await ReleasedStack.start();
+    await stack.deploy([body("web", "v1")]);
+    await stack.commit([body("web", "crash", more)]);
+    const { store, clock } = stack.cluster;
+    const fixes = new Set<string>();
+    await stack.wait(60, () => {
+      const { causes } = diagnoser(store.view(), clock.now())(stack.service("web"));
+      for (const { kind, fix } of causes) if (kind === "update-paused") fixes.add(fix);
+    });
+    return [...fixes].join("\n");
+  };
+  assert.equal(
+    await adviceWith({}),
+    "If the failures continue, the cluster undoes release 2 by itself.",
+  );
+  assert.match(
+    await adviceWith({ UpdateConfig: { FailureAction: "pause" } }),
+    /^Update the service again .*docker service rollback shop_web'\.$/,
   );
 });

@@ -4,9 +4,11 @@ import { defined } from "../../../base/data/defined.ts";
 import { command } from "../../../base/text/shell-command.ts";
 import type { Service } from "../../../shared/cluster/objects.ts";
 import { canaryWaitOf } from "../../../shared/cluster/services/canary.ts";
+import { stackOf } from "../../../shared/cluster/services/start-order.ts";
 import { byAge, isCanary } from "../../orchestrator/slots/slots.ts";
 import { hasFailed } from "../../orchestrator/slots/task-end.ts";
 import { isRefused } from "../../orchestrator/updates/missing-room.ts";
+import { isUndoneBy, type Release, releasesOf, wayBackOf } from "../../store/records/releases.ts";
 import { type Cause, cause } from "../cause.ts";
 import { concerning, type Subject } from "../subject.ts";
 import { failureOf } from "../tasks/task-failure.ts";
@@ -26,12 +28,23 @@ export function updateCauses(subject: Subject): readonly Cause[] {
       updateStatus.awaitedTask === undefined
         ? "Update"
         : "The update continues when the task listens. If it never will, update";
-    const fix = `${lead} the service again with a correction${back}.`;
+    // A task that only does not listen fails no release.
+    const release = updateStatus.awaitedTask === undefined ? undoingRelease(subject) : undefined;
+    const fix = release
+      ? `If the failures continue, the cluster undoes release ${release.number} by itself.`
+      : `${lead} the service again with a correction${back}.`;
     return [cause({ kind: "update-paused", severity: "warning", problem, fix })];
   }
   if (canaryWaitOf(subject.service) !== undefined) return withoutRoom(subject);
   const rollback = rollbackOf(subject.service) === "automatic" ? [rolledBack(subject)] : [];
   return [...rollback, ...stalled(subject)];
+}
+
+/** The release under way that the service's failure would undo. */
+function undoingRelease({ snapshot, service: { spec } }: Subject): Release | undefined {
+  const release = releasesOf(snapshot, stackOf(spec) ?? "").at(-1);
+  const change = release && wayBackOf(release)?.services.find(({ name }) => name === spec.name);
+  return change && !change.hasPassed && isUndoneBy(release, change) ? release : undefined;
 }
 
 /** The remark on an update that waits for a task without a node. The task's own cause has the problem and its fix. */

@@ -136,6 +136,11 @@ export function wayBackOf({ state }: Release): WayBack | undefined {
   return state.kind === "under way" ? state.way : undefined;
 }
 
+/** Whether a failure of this service undoes the release. It needs a way back, and a file that has not chosen `pause`. */
+export function isUndoneBy({ choices }: Release, { name, before }: ServiceChange): boolean {
+  return before !== "nothing" && !choices[name]?.includes("pause");
+}
+
 /** Whether a rollback may return to the release. */
 export function hasWorked({ state }: Release): boolean {
   return state.kind === "good" || (state.kind === "failed" && state.hasRecovered === true);
