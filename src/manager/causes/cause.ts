@@ -52,7 +52,7 @@ export type Severity = "failing" | "warning";
 
 /**
  * A service's state in one word: the severity of its worst cause, if it has one. A `complete` service is a finished
- * job, a `scheduled` one waits for its next run, and a `stopped` one has 0 replicas, or is global and meant for no node.
+ * job, a `scheduled` one waits for its next run, and a `stopped` one runs no task on purpose, as with 0 replicas.
  */
 export type Condition =
   Severity | "starting" | "updating" | "healthy" | "complete" | "scheduled" | "stopped" | "held";

@@ -3,6 +3,7 @@
 import { command } from "../../base/text/shell-command.ts";
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { isJob, isTerminal, isUnderWay, type Task } from "../../shared/cluster/objects.ts";
+import { volumeMoves } from "../local-volumes/move-marks.ts";
 import { isBetweenRuns } from "../orchestrator/jobs/scheduled-runs.ts";
 import { isEndedByPolicy, shouldRestart } from "../orchestrator/slots/restart-policy.ts";
 import { isCanary, type Slot } from "../orchestrator/slots/slots.ts";
@@ -35,6 +36,13 @@ export function progressOf(subject: Subject): Progress {
   const restore = restoreHolding(subject.snapshot, subject.service);
   if (restore !== undefined)
     return { condition: "stopped", summary: `it waits for the restore of ${restore.snapshotID}` };
+  // The move holds this service, so no user can have forgotten the label.
+  if (
+    volumeMoves(subject.snapshot).some(({ parts }) => parts.fetchers.includes(subject.service.id))
+  ) {
+    const summary = `it only fetches an image for ${command("weft", "volume", "move")}`;
+    return { condition: "stopped", summary };
+  }
   const hold = LABELS.hold.of(spec.labels);
   if (hold === "true" || hold === "prepared") {
     return {
