@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempDisposableSync, readdirSync } from "node:fs";
+import { mkdirSync, mkdtempDisposableSync, readdirSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { it } from "node:test";
@@ -46,4 +46,43 @@ it("a task from outside the project, such as a move's sender, deletes no tracked
     await directories.copy(task, async () => []);
     assert.deepEqual(readdirSync(path), ["page"]);
   }
+});
+
+it("the advice for conflicts moves each file, in all of the task's directories", async () => {
+  using top = mkdtempDisposableSync(join(tmpdir(), "weft-volume-"));
+  const pathOf = (volume: string) => join(top.path, volume, "_data");
+  const files = { shop_html: ["a", "b"], shop_conf: ["a"] };
+  for (const [volume, names] of Object.entries(files)) {
+    mkdirSync(pathOf(volume), { recursive: true });
+    for (const name of names) writeFileSync(join(pathOf(volume), name), "the program's");
+  }
+  const entries = ["a", "b"].map((path) => ({
+    kind: "file",
+    path,
+    mode: 0o644,
+    data: Buffer.from("1"),
+  }));
+  const directories = new ProjectDirectories({
+    facts: { now: { tasks: new Map() } },
+    engine: {
+      inspectVolume: async (name: string) => ({ files: { path: pathOf(name) } }),
+      containerRoot: async () => ({ uid: process.getuid?.(), gid: process.getgid?.() }),
+    },
+    files: { packOf: async () => ({ entries }) },
+  } as unknown as ProjectDirectoriesComponents);
+  const conf = [
+    { ...VOLUME, source: "shop_conf", target: "/conf" },
+    { ...PACK, target: `/conf${INTO_VOLUME}` },
+  ];
+  const volumes = [VOLUME, ...conf].filter(({ type }) => type === "volume");
+  await directories.copy(taskOf({ [COMPOSE_SERVICE_LABEL]: "app" }, volumes), async () => []);
+  const moves = ["/html/a", "/html/b", "/conf/a"].map(
+    (it) => `weft run shop_app mv ${it} ${it}.old`,
+  );
+  await assert.rejects(
+    directories.prepare(taskOf({ [COMPOSE_SERVICE_LABEL]: "app" }, [VOLUME, PACK, ...conf])),
+    {
+      message: `the release would replace or delete /html/a, /html/b, /conf/a, which the program has made or changed. To keep the program's version, revert your change of each file. To get the release's, run '${moves.join("; ")}', and try again`,
+    },
+  );
 });

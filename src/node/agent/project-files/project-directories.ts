@@ -4,7 +4,7 @@ import { defined } from "../../../base/data/defined.ts";
 import { writeFailure } from "../../../base/disk/files.ts";
 import { ConflictError } from "../../../base/errors.ts";
 import { Serial } from "../../../base/serial.ts";
-import { command } from "../../../base/text/shell-command.ts";
+import { commandLine } from "../../../base/text/shell-command.ts";
 import { shortList } from "../../../base/text/short-list.ts";
 import type { Mount, Task } from "../../../shared/cluster/objects.ts";
 import { asReplica } from "../../../shared/cluster/tasks/one-off.ts";
@@ -24,6 +24,9 @@ import { makeMountPoints } from "./mount-points.ts";
 /** The mode of a directory that the project lacks. Any user of the container may write there. */
 const OPEN_MODE = 0o777;
 
+/** The number of conflicts that an error names and moves. The next attempt names the further ones. */
+const CONFLICTS_NAMED_MAX = 10;
+
 export interface ProjectDirectoriesComponents {
   readonly facts: FactReader;
   readonly engine: Pick<Engine, "inspectVolume" | "containerRoot">;
@@ -42,11 +45,13 @@ export class ProjectDirectories {
 
   /** Throws if the release would lose a file of the program. The task that serves has not stopped yet. */
   async prepare(task: Task): Promise<void> {
+    const conflicts: string[] = [];
     await this.#each(task, async (mount, path) => {
       const volume = new DirectoryVolume(path);
       if (!volume.hasRecord) await this.#migrate(volume, mount);
-      refuse(task, mount, await volume.prepare(await this.#deliveryOf(task, mount)));
+      conflicts.push(...below(mount, await volume.prepare(await this.#deliveryOf(task, mount))));
     });
+    refuse(task, conflicts);
   }
 
   /**
@@ -55,11 +60,8 @@ export class ProjectDirectories {
    */
   async copy(task: Task, mountsOf: () => Promise<readonly Mount[]>): Promise<void> {
     await this.#each(task, async (mount, path) => {
-      refuse(
-        task,
-        mount,
-        await new DirectoryVolume(path).copy(await this.#deliveryOf(task, mount)),
-      );
+      const conflicts = await new DirectoryVolume(path).copy(await this.#deliveryOf(task, mount));
+      refuse(task, below(mount, conflicts));
       if (!mount.readOnly) return;
       const others = (await mountsOf()).filter(({ target }) => target !== mount.target);
       await makeMountPoints(path, mount, [mount, ...others]);
@@ -134,16 +136,24 @@ function numericUserOf({ spec }: Task): FileOwner {
   return { uid: Number(uid), gid: Number(gid) };
 }
 
+/** The paths as the container has them. */
+function below({ target }: Mount, paths: readonly string[]): readonly string[] {
+  return paths.map((path) => posix.join(target, path));
+}
+
 /**
  * Refuses a start that would lose the program's files. A task of `weft run` is the way out, so it starts with the files as
  * they are.
  */
-function refuse(task: Task, { target }: Mount, conflicts: readonly string[]): void {
-  const paths = conflicts.map((path) => posix.join(target, path));
-  const [first] = paths;
-  if (first === undefined || task.oneOff !== undefined) return;
-  const move = command("weft", "run", task.serviceAnnotations.name, "mv", first, `${first}.old`);
+function refuse(task: Task, paths: readonly string[]): void {
+  if (paths.length === 0 || task.oneOff !== undefined) return;
+  // Each file has its own command, because the image may have no shell.
+  const moves = paths
+    .slice(0, CONFLICTS_NAMED_MAX)
+    .map((path) =>
+      commandLine("weft", "run", task.serviceAnnotations.name, "mv", path, `${path}.old`),
+    );
   throw new ConflictError(
-    `the release would replace or delete ${shortList(paths)}, which the program has made or changed. To keep the program's version, take the change out of Git. To get the release's, run ${move}, and try again`,
+    `the release would replace or delete ${shortList(paths, ", ", CONFLICTS_NAMED_MAX)}, which the program has made or changed. To keep the program's version, revert your change of ${paths.length === 1 ? "that" : "each"} file. To get the release's, run '${moves.join("; ")}', and try again`,
   );
 }
