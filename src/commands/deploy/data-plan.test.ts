@@ -139,3 +139,15 @@ it("a VOLUME gives a converted service a fixed host name, unless it runs with on
   assert.equal(hostnameOf(service()), undefined);
   assert.equal(hostnameOf(spec, undefined, { ...POSTGRES, imageVolumes: new Map() }), undefined);
 });
+
+it("a converted service keeps its host name when its volume becomes read-only", () => {
+  const hostnameOf = (mount: Json) => {
+    const spec = {
+      ...service([{ ...mount, ReadOnly: true }]),
+      Labels: { [COMPOSE_SERVICE_LABEL]: "db" },
+    };
+    return containerIn(planData([spec], NO_PATHS, EMPTY).services[0] ?? {})["Hostname"];
+  };
+  assert.equal(hostnameOf(volume("shop_data", "/data")), "shop-db-{{.Task.Slot}}");
+  assert.equal(hostnameOf({ Type: "bind", Source: "/etc/ssl", Target: "/ssl" }), undefined);
+});

@@ -1,8 +1,7 @@
-/** Gives a fixed host name to a converted service whose only volume is its image's `VOLUME`. Pure. */
+/** Gives a fixed host name to a converted service with a volume, which may be read-only or its image's `VOLUME`. Pure. */
 import { type Json, listOf, recordOf, stringOf } from "../../base/data/decode.ts";
 import { COMPOSE_SERVICE_LABEL } from "../../shared/cluster/volumes/project-mounts.ts";
 import { fixedHostname } from "../compose/host-names.ts";
-import { unnamedPathOf } from "./unnamed-volumes.ts";
 import { containerIn, mountsIn, withContainer } from "./written-services.ts";
 
 /**
@@ -18,7 +17,8 @@ export function withFixedHostname(spec: Json, stored: Json | undefined): Json {
     String(spec["Name"]),
     Object.keys(mode).every((it) => it === "Replicated"),
   );
-  const given = containerIn(spec)["Hostname"] || (mountsIn(spec).some(unnamedPathOf) && fixed);
+  const hasVolume = mountsIn(spec).some(({ Type, Source }) => Type === "volume" && Source);
+  const given = containerIn(spec)["Hostname"] || (hasVolume && fixed);
   if (given !== fixed) return spec;
   const present = stringOf(containerIn(stored ?? {})["Hostname"]);
   const isOwnName = networks.some(({ Aliases }) =>
