@@ -151,3 +151,10 @@ it("a converted service keeps its host name when its volume becomes read-only", 
   assert.equal(hostnameOf(volume("shop_data", "/data")), "shop-db-{{.Task.Slot}}");
   assert.equal(hostnameOf({ Type: "bind", Source: "/etc/ssl", Target: "/ssl" }), undefined);
 });
+
+it("the plan calls the files of a VOLUME stored files, as the manual does", () => {
+  assert.match(
+    planData([service()], NO_PATHS, POSTGRES).lines.join(),
+    /With stored files, the task/,
+  );
+});

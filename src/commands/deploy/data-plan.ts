@@ -116,7 +116,7 @@ function unnamedLines(
     if (path === undefined) return [];
     const start = runs ? ", new, with the present task's files if it has any" : ", new and empty";
     const volume = `the volume ${source.replace(SLOT, "REPLICA")}${isNew(source) ? start : ""}`;
-    return `${path} of ${nameOf(spec)}: ${volume}. As with a database, the task stays on its node and stops first in updates. For temporary files, mount a tmpfs`;
+    return `${path} of ${nameOf(spec)}: ${volume}. With stored files, the task stays on its node and stops first in updates. For temporary files, mount a tmpfs`;
   });
 }
 
