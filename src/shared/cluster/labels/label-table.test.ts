@@ -174,11 +174,12 @@ describe("the product outside this folder", () => {
   /** The marks that Weft itself sets and reads, and the options of its network driver. They are no settings. */
   const MARKS =
     /^weft\.(?:task\.id|network|network\.id|node\.|import\.\w+|project\.\w+|aliases|kind|vni|interface|encryption-overhead)$/;
-  const OTHER_NAMES = /^weft\.(?:[A-Z]\w+Request|service|sock|invalid\/.*)$/;
+  /** The codecs' types, two files, and the registry of builds. */
+  const OTHER_NAMES = /^weft\.(?:[A-Z]\w+|service|sock|invalid\/.*)$/;
 
   /** A label's key as a text of its own, or a lookup by its name in the table. */
   function rawReads(source: string): readonly string[] {
-    const code = source.replaceAll(/\/\*[^]*?\*\/|^\s*\/\/.*/gm, "");
+    const code = source.replaceAll(/(?<![\w*])\/\*[^]*?\*\/|^\s*\/\/.*/gm, "");
     const keys =
       code.match(/(?<=["'])weft\.[^\s"'=]*(?=["'])|(?<=(?<!\\)`)weft\.[^\s`=]*(?=`)/g) ?? [];
     const lookups = /[\w.)\]]\[LABELS\.\w+\.name\]|\.name in \S*[lL]abels|hasOwn\([^)]*LABELS\./g;
