@@ -1,6 +1,5 @@
 /** `weft rm` */
 import { setTimeout as sleep } from "node:timers/promises";
-import { messageOf } from "../../base/errors.ts";
 import { plainText } from "../../base/text/plain-text.ts";
 import { command } from "../../base/text/shell-command.ts";
 import { shortList } from "../../base/text/short-list.ts";
@@ -20,7 +19,7 @@ import { UsageError } from "./usage-error.ts";
 import {
   confirmDeletion,
   copyLines,
-  deleteCopy,
+  deleteCopies,
   NODE_REQUEST_MS_MAX,
   YES_OPTION,
 } from "./volume/volume-deletion.ts";
@@ -69,8 +68,7 @@ export const rmCommand: Command = {
     const isAgreed = ({ Name, NodeID, Stays }: StackVolume) =>
       volumes && !Stays && (yes || listed.some((it) => it.Name === Name && it.NodeID === NodeID));
     const { Volumes, Silent } = await volumesOf(host, stack);
-    for (const copy of Volumes.filter(isAgreed))
-      await deleteCopy(host, copy).catch((error: unknown) => failures.push(messageOf(error)));
+    failures.push(...(await deleteCopies(host, Volumes.filter(isAgreed))));
     printStaying(
       stack,
       Volumes.filter((copy) => !isAgreed(copy)),

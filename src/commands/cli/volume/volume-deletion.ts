@@ -1,7 +1,8 @@
 /** Deletes copies of volumes, for `weft rm` and `weft volume rm`. */
 import { once } from "node:events";
 import { createInterface } from "node:readline";
-import { ForbiddenError } from "../../../base/errors.ts";
+import { ForbiddenError, messageOf } from "../../../base/errors.ts";
+import { Serial } from "../../../base/serial.ts";
 import type { StackVolume } from "../../../daemon/api/weft/stacks/removal-answers.ts";
 import { askDaemon, daemonName } from "../ask-daemon.ts";
 import type { OptionSpec } from "../options/options.ts";
@@ -28,7 +29,7 @@ export async function runDeletion(
   const timeoutMs = NODE_REQUEST_MS_MAX;
   const copy = (await askDaemon(host, pathOf(volume, node), "GET", { timeoutMs })) as StackVolume;
   if (!yes) await confirmDeletion(host, [copy]);
-  await deleteCopy(host, copy);
+  print([await deleteCopy(host, copy)]);
   return 0;
 }
 
@@ -48,11 +49,32 @@ export async function confirmDeletion(
   throw new ForbiddenError(`nothing was removed${advice}`);
 }
 
-export async function deleteCopy(host: string | undefined, copy: StackVolume): Promise<void> {
+/** Deletes the copies, and resolves with the failures. The nodes work side by side, and the lines keep their order. */
+export async function deleteCopies(
+  host: string | undefined,
+  copies: readonly StackVolume[],
+): Promise<readonly string[]> {
+  const turns = new Map(copies.map(({ NodeID }) => [NodeID, new Serial()]));
+  const outcomes = copies.map((copy) =>
+    (turns.get(copy.NodeID) as Serial)
+      .run(() => deleteCopy(host, copy))
+      .catch((error: unknown) => ({ failure: messageOf(error) })),
+  );
+  const failures = [];
+  for (const pending of outcomes) {
+    const outcome = await pending;
+    if (typeof outcome === "string") print([outcome]);
+    else failures.push(outcome.failure);
+  }
+  return failures;
+}
+
+/** Resolves with the line for the user. */
+async function deleteCopy(host: string | undefined, copy: StackVolume): Promise<string> {
   const { Name, NodeID, Hostname, HasDevice } = copy;
   await askDaemon(host, pathOf(Name, NodeID), "POST", { timeoutMs: NODE_REQUEST_MS_MAX });
   const files = HasDevice ? " The files of its device stay." : "";
-  print([`Deleted volume ${Name} on ${Hostname}.${files}`]);
+  return `Deleted volume ${Name} on ${Hostname}.${files}`;
 }
 
 export function copyLines(copies: readonly StackVolume[]): readonly string[] {
