@@ -8,6 +8,7 @@ import { contentOf, JOB_SLOT } from "../../shared/cluster/volumes/copy-records.t
 import {
   directoriesOn,
   followsVolumes,
+  hasCopy,
   isFileOn,
   isInMemory,
   isLocalVolume,
@@ -31,7 +32,7 @@ import type { Snapshot } from "../store/store.ts";
 /** The methods of a copy. `limited`: a pause of at most 10 s. */
 const METHODS = ["limited", "pause", "live"] as const;
 export type Method = (typeof METHODS)[number];
-export type Treatment = Method | "off" | "cache" | "shared" | "file";
+export type Treatment = Method | "off" | "cache" | "shared" | "file" | "unused";
 
 export interface UsedCopy {
   readonly volume: string;
@@ -63,7 +64,7 @@ export function usedCopies(snapshot: Snapshot): readonly UsedCopy[] {
   return asCopies([...written, ...providedUses(snapshot, names)]);
 }
 
-/** All copies with their treatment, sorted by volume. They include the mounts of tasks that a snapshot leaves out. */
+/** All copies with their treatment, sorted by volume. They include the copies that a snapshot leaves out. */
 export function inventory(snapshot: Snapshot): readonly TreatedCopy[] {
   const used = usedCopies(snapshot).filter(({ place }) => snapshot.get("node", place.nodeID));
   const keys = new Set(used.map(keyOf));
@@ -74,6 +75,9 @@ export function inventory(snapshot: Snapshot): readonly TreatedCopy[] {
       const treatment = treatmentOf(snapshot, copy);
       return isMethod(treatment) ? [] : { ...copy, treatment };
     }),
+    ...asCopies(keptUses(snapshot))
+      .filter((copy) => !keys.has(keyOf(copy)) && others.every((it) => keyOf(it) !== keyOf(copy)))
+      .map((copy) => ({ ...copy, treatment: "unused" as const })),
   ].sort((a, b) => a.volume.localeCompare(b.volume) || a.place.name.localeCompare(b.place.name));
 }
 
@@ -129,6 +133,16 @@ function* claimedUses(snapshot: Snapshot): Iterable<Use> {
     // No node lists a volume with a plugin or a network address.
     if (!claim.wasListed && copyOn(snapshot, volume, place.nodeID)?.state === "missing") continue;
     yield { volume, place, user: { service, slot } };
+  }
+}
+
+/** The claims that outlast their service or its mount, as after `docker stack rm`. */
+function* keptUses(snapshot: Snapshot): Iterable<Use> {
+  for (const { claim, place } of placedClaims(snapshot)) {
+    const { volume, service, slot } = claim;
+    const node = snapshot.get("node", place.nodeID);
+    if (node && hasCopy(node, volume) === true && !stillMounts(snapshot, claim, volume))
+      yield { volume, place, user: { service, slot } };
   }
 }
 

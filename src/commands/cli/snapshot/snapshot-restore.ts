@@ -11,6 +11,7 @@ import type {
   SnapshotStatusAnswer,
 } from "../../../daemon/api/weft/snapshots/snapshot-answers.ts";
 import { askDaemon, askPatiently } from "../ask-daemon.ts";
+import { Ending } from "../release-requests.ts";
 import { awaitDeploy } from "../reports/why.ts";
 import { describeNamed, EXIT } from "../reports/why-text.ts";
 import { UsageError } from "../usage-error.ts";
@@ -61,11 +62,18 @@ export async function restore(
       `choose a snapshot: ${commandLine("weft", "snapshot", "restore", name, "ID")}`,
     );
   }
-  const ask = async (more: object) =>
-    (await askDaemon(host, "/weft/snapshots/restore", "POST", {
+  const ending = new Ending("weft snapshot");
+  const why = command("weft", "why", name);
+  const ask = async (more: { readonly Begin: boolean; readonly Plan?: readonly string[] }) => {
+    if (more.Begin) ending.state = `The restore may have begun. ${why} shows that.`;
+    const answer = (await askDaemon(host, "/weft/snapshots/restore", "POST", {
       json: { Name: name, Snapshot: id, ...more },
       timeoutMs: REPOSITORY_MS_MAX,
     })) as RestorePlanAnswer;
+    if (answer.ID !== undefined)
+      ending.state = `The cluster continues the restore. ${why} shows its progress.`;
+    return answer;
+  };
   const { Time, Plan, ID: begun } = await ask({ Begin: yes });
   const heading = `The restore of ${name} to snapshot ${id} of ${timeText(Time)}`;
   const steps = Plan.map((line) => `  ${plainText(line)}`);
@@ -86,6 +94,7 @@ export async function restore(
       : "No file was changed, and the services start again";
     throw new UnavailableError(`the restore has failed: ${ended.Message}. ${outcome}`);
   }
+  ending.state = `The files are restored, and the services start. ${why} shows their progress.`;
   const { answer, status } = await awaitDeploy(host, name, { limitMs: START_MS_MAX, report });
   print([`The files of ${name} are restored.`, "", ...describeNamed(answer)]);
   return status === EXIT.well ? 0 : 1;

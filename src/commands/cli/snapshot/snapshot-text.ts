@@ -18,6 +18,7 @@ const TREATMENTS: Record<SnapshotsEnabledAnswer["Copies"][number]["Treatment"], 
   cache: "left out: a cache",
   shared: "left out: shared storage",
   file: "left out: a single file",
+  unused: "left out: no service mounts it",
 };
 /** The characters of a cluster's ID in the table. */
 const CLUSTER_LENGTH = 12;
@@ -60,10 +61,17 @@ export function describeSnapshots({ Cluster, Snapshots }: SnapshotListAnswer): r
   return align([["ID", "TIME", "CLUSTER", "SIZE", "MISSING", "NOTE"], ...rows]);
 }
 
-export function describeRun({ ID, Volumes, Bytes, PauseMs, Problems }: SnapshotRunAnswer): string {
+export function describeRun(
+  { ID, Volumes, Bytes, PauseMs, Problems }: SnapshotRunAnswer,
+  unused: readonly string[],
+): string {
   if (Volumes === 0 && Problems.length > 0) return "No volume was saved.";
   const volumes = `${Volumes} volume${Volumes === 1 ? "" : "s"} (${bytesText(Bytes)})`;
   const content = Problems.length === 0 ? `the cluster's state and ${volumes}` : `only ${volumes}`;
   const pause = PauseMs === 0 ? "" : ` The longest pause was ${(PauseMs / 1_000).toFixed(2)} s.`;
-  return `Snapshot ${ID} has ${content}.${pause}`;
+  const rest =
+    unused.length === 0
+      ? ""
+      : ` It leaves out ${plainText(shortList(unused))}, which no service mounts.`;
+  return `Snapshot ${ID} has ${content}.${pause}${rest}`;
 }

@@ -131,11 +131,13 @@ async function disable({ host }: Options): Promise<number> {
 
 async function now({ host }: Options): Promise<number> {
   const { Request } = (await askDaemon(host, "/weft/snapshots", "POST")) as { Request: number };
-  const run = await awaitStatus(host, ({ Repository, Last }) => {
+  const { run, unused } = await awaitStatus(host, ({ Repository, Last, Unused }) => {
     if (Repository === undefined) throw new UnavailableError("snapshots were disabled meanwhile");
-    return Last !== undefined && Last.Request >= Request ? Last : undefined;
+    return Last !== undefined && Last.Request >= Request
+      ? { run: Last, unused: Unused }
+      : undefined;
   });
-  print([describeRun(run)]);
+  print([describeRun(run, unused)]);
   for (const problem of run.Problems)
     process.stderr.write(`weft snapshot: ${plainText(problem)}\n`);
   return run.Problems.length === 0 ? 0 : 1;

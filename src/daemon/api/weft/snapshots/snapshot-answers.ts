@@ -8,6 +8,8 @@ export interface SnapshotStatusAnswer {
   readonly Next?: string;
   /** The number of volumes that a snapshot takes. */
   readonly Volumes: number;
+  /** The volumes that are kept for a service which is removed or does not mount them. A snapshot leaves them out. */
+  readonly Unused: readonly string[];
   readonly Last?: SnapshotRunAnswer;
   readonly Restores: readonly RestoreAnswer[];
 }

@@ -16,9 +16,8 @@ import { sameValue } from "../../../../shared/cluster/same-value.ts";
 import { setChange } from "../../changes/changed-object.ts";
 import { type Answer, type ApiCall, readRequest } from "../../request/call.ts";
 import { requireLeader } from "../../request/manager.ts";
-import { servicesNamed } from "../reports/why-scope.ts";
 import type { RestorePlanAnswer } from "./snapshot-answers.ts";
-import { requireSettings, withRepository } from "./snapshots.ts";
+import { requireSettings, servicesToRestore, withRepository } from "./snapshots.ts";
 
 const restoreRequest = struct("SnapshotRestore", {
   name: required("Name", text, ""),
@@ -31,7 +30,7 @@ const restoreRequest = struct("SnapshotRestore", {
 export async function postSnapshotRestore(call: ApiCall): Promise<Answer> {
   const { store } = requireLeader(call.context);
   const { name, snapshotID, begins, confirmed } = await readRequest(call, restoreRequest);
-  servicesNamed(store.view(), name);
+  servicesToRestore(store.view(), name);
   const all = await withRepository(call, requireSettings(store.view()), (it) =>
     it.repository.list(),
   );
@@ -47,7 +46,7 @@ export async function postSnapshotRestore(call: ApiCall): Promise<Answer> {
       (it) => it.state.kind === "running" && it.name === name && it.snapshotID === snapshotID,
     );
     if (running !== undefined) return { Time, Plan: [], ID: running.id };
-    const request = { name, services: servicesNamed(tx, name), saved };
+    const request = { name, services: servicesToRestore(tx, name), saved };
     const plan = planRestore(tx, request);
     if (!begins) return { Time, Plan: plan.lines };
     if (confirmed !== undefined && !sameValue(confirmed, plan.lines))

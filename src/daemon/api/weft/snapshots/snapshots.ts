@@ -1,9 +1,9 @@
 /** `/weft/snapshots`: the state of snapshots, their list, and the request for one. No answer has a credential. */
 import { defined } from "../../../../base/data/defined.ts";
-import { ConflictError, UnavailableError } from "../../../../base/errors.ts";
+import { ConflictError, NotFoundError, UnavailableError } from "../../../../base/errors.ts";
 import { failureText, fixOf } from "../../../../manager/causes/snapshot-causes.ts";
 import { volumeOfFile } from "../../../../manager/snapshots/catalog.ts";
-import { copyGroups } from "../../../../manager/snapshots/inventory.ts";
+import { inventory, isMethod } from "../../../../manager/snapshots/inventory.ts";
 import type { Job } from "../../../../manager/snapshots/node-files.ts";
 import { archivesFor, lackedBy } from "../../../../manager/snapshots/plan-restore.ts";
 import { shownRepository } from "../../../../manager/snapshots/repository.ts";
@@ -19,6 +19,7 @@ import {
   snapshotSettings,
 } from "../../../../manager/store/records/snapshot-records.ts";
 import type { Snapshot } from "../../../../manager/store/store.ts";
+import type { Service } from "../../../../shared/cluster/objects.ts";
 import type { Answer, ApiCall } from "../../request/call.ts";
 import { requireLeader, requireManager } from "../../request/manager.ts";
 import { servicesNamed } from "../reports/why-scope.ts";
@@ -37,6 +38,8 @@ export function getSnapshotStatus({ context }: ApiCall): Answer {
 
 export function statusOf(snapshot: Snapshot): SnapshotStatusAnswer {
   const [settings, results] = [snapshotSettings(snapshot), snapshotResults(snapshot)];
+  const copies = inventory(snapshot);
+  const unused = copies.filter(({ treatment }) => treatment === "unused");
   return {
     ...defined({
       Repository: settings && shownRepository(settings.repository),
@@ -44,7 +47,8 @@ export function statusOf(snapshot: Snapshot): SnapshotStatusAnswer {
       Next: settings && new Date(scheduledMs(settings, results)).toISOString(),
       Last: results.last && encodeRun(results.last),
     }),
-    Volumes: copyGroups(snapshot).flatMap(({ copies }) => copies).length,
+    Volumes: copies.filter(({ treatment }) => isMethod(treatment)).length,
+    Unused: [...new Set(unused.map(({ volume }) => volume))],
     Restores: restoresIn(snapshot).map(({ id, state, written, savedAs }) => ({
       ID: id,
       State: state.kind,
@@ -80,7 +84,7 @@ export async function postSnapshot({ context }: ApiCall): Promise<Answer> {
 export async function listSnapshots(call: ApiCall): Promise<Answer> {
   const snapshot = requireLeader(call.context).store.view();
   const name = call.query.get("name");
-  const services = name === null ? undefined : servicesNamed(snapshot, name);
+  const services = name === null ? undefined : servicesToRestore(snapshot, name);
   const all = await withRepository(call, requireSettings(snapshot), (it) => it.repository.list());
   const rows = all.flatMap((saved) => {
     const request = services && { name: name ?? "", services, saved };
@@ -101,6 +105,17 @@ export async function listSnapshots(call: ApiCall): Promise<Answer> {
   });
   const body: SnapshotListAnswer = { Cluster: findCluster(snapshot)?.id ?? "", Snapshots: rows };
   return { status: 200, body };
+}
+
+/** As `servicesNamed`. The error has the fix for a stack that was removed, or lost with its cluster. */
+export function servicesToRestore(snapshot: Snapshot, name: string): readonly Service[] {
+  try {
+    return servicesNamed(snapshot, name);
+  } catch (cause) {
+    if (!(cause instanceof NotFoundError)) throw cause;
+    const sentence = cause.message.replace(/[^.?]$/, "$&.");
+    throw new NotFoundError(`${sentence} To restore a removed stack, deploy it first`, { cause });
+  }
 }
 
 export function requireSettings(snapshot: Snapshot): SnapshotSettings {
