@@ -16,6 +16,7 @@ import {
   type ServiceInit,
   type TaskInit,
 } from "../../shared/cluster/testing/factories.ts";
+import { Replica } from "../store/replica.ts";
 import { createMemoryStore } from "../store/testing/memory-store.ts";
 import { adviceOf } from "./cause.ts";
 import { deployStateOf } from "./deploy-state.ts";
@@ -207,7 +208,7 @@ describe("tasks that end", () => {
     const tasks = [{}, { slot: 2, state: "rejected", status } as const];
     const { condition, problems, fix } = await examine(web({ replicas: 2 }), tasks);
     assert.deepEqual([condition, ...problems], ["failing", `the task cannot start: ${status.err}`]);
-    assert.match(fix, /^Check the image's name/);
+    assert.match(fix, /^Check the image's name.*docker login/);
   });
 
   it("name the builder's disk if that prevents the copy of their image", async () => {
@@ -576,7 +577,10 @@ it("only a dead node and the services with data there offer its removal", async 
   const { causes } = await examine(web(), [{ nodeID: "n2" }], { nodes });
   assert.match(causes[0]?.fix ?? "", /^Start n2/);
   assert.doesNotMatch(causes.map(({ fix }) => fix).join(), /node rm/);
-  assert.match(nodeCauses(dead)[0]?.fix ?? "", /'docker node rm n2'.*without the data/);
+  assert.match(
+    nodeCauses(Replica.empty(), dead)[0]?.fix ?? "",
+    /'docker node rm n2'.*without the data/,
+  );
 });
 
 it("a lossy link or a broken path is named first, and its node is not called hung or dead", async () => {
@@ -589,9 +593,9 @@ it("a lossy link or a broken path is named first, and its node is not called hun
       const nodes = [NODES[0] as Node, node];
       const { causes } = await examine(web(), [{ nodeID: "n2" }], { nodes });
       assert.equal(causes[0]?.problem, "node n2: a fault");
-      assert.equal(nodeCauses(node)[0]?.problem, "a fault");
+      assert.equal(nodeCauses(Replica.empty(), node)[0]?.problem, "a fault");
       assert.doesNotMatch(
-        JSON.stringify([causes, nodeCauses(node)]),
+        JSON.stringify([causes, nodeCauses(Replica.empty(), node)]),
         /hangs|reboot|Start|node rm|remove/,
       );
     }
@@ -617,7 +621,7 @@ it("a closed tunnel concerns the services that use the tunnel", async () => {
   assert.equal((await examine(published, [{}], { nodes })).condition, "warning");
   assert.equal((await examine(web(), [{ nodeID: "n2" }], { nodes })).condition, "healthy");
   assert.deepEqual(
-    nodeCauses(faulty).map(({ kind }) => kind),
+    nodeCauses(Replica.empty(), faulty).map(({ kind }) => kind),
     ["closed-tunnel", "node-network"],
   );
 });

@@ -34,8 +34,12 @@ export interface Progress {
 export function progressOf(subject: Subject): Progress {
   const { spec } = subject.service;
   const restore = restoreHolding(subject.snapshot, subject.service);
-  if (restore !== undefined)
-    return { condition: "stopped", summary: `it waits for the restore of ${restore.snapshotID}` };
+  if (restore !== undefined) {
+    const summary = `it waits for the restore of ${restore.snapshotID}`;
+    return restore.state.kind === "running"
+      ? { condition: "updating", summary: `${summary}, which is ${restore.state.step}` }
+      : { condition: "stopped", summary };
+  }
   // The move holds this service, so no user can have forgotten the label.
   if (
     volumeMoves(subject.snapshot).some(({ parts }) => parts.fetchers.includes(subject.service.id))

@@ -9,7 +9,7 @@ import {
 import { dueMs } from "../snapshots/snapshots.ts";
 import { putSnapshotResults, putSnapshotSettings } from "../store/records/snapshot-records.ts";
 import { diagnoser } from "./diagnosis.ts";
-import { snapshotCauses } from "./snapshot-causes.ts";
+import { fixOf, snapshotCauses } from "./snapshot-causes.ts";
 
 const HOUR_MS = 3_600_000;
 const SETTINGS = {
@@ -60,4 +60,9 @@ test("a volume's failure is its node's problem, and fails no deploy of its servi
   assert.deepEqual([causes, remarks], [[], [cause.problem]]);
   tx.put("service", { ...service, spec: { ...service.spec, labels: { "weft.snapshot": "off" } } });
   assert.deepEqual(snapshotCauses(tx, 0), []);
+});
+
+test("the fix for a failure that may have passed begins with another snapshot", () => {
+  const failure = { volumes: ["data"], nodeID: "n2", node: "n2", services: ["db"], reason: "" };
+  assert.match(fixOf(failure), /^When the cause is gone, run 'weft snapshot now'\./);
 });

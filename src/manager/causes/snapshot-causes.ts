@@ -102,5 +102,5 @@ export function fixOf({ services, tooLarge }: CopyFailure): string {
     return `Give ${label}. 'pause' accepts any length. ${others}. Then ${AGAIN}.`;
   if (tooLarge === "for the disk")
     return `Free some space, or give ${label}. ${others}. Then ${AGAIN}.`;
-  return `Remove the cause, or give ${label}=off. Then ${AGAIN}.`;
+  return `When the cause is gone, ${AGAIN}. To leave these files out, give ${label}=off.`;
 }

@@ -56,7 +56,7 @@ export function absenceCauses({ snapshot, service, slots, running }: Subject): r
         !isCovered &&
         mayBeReplaced(first) &&
         awaitedCopiesOf(snapshot, first).some(({ node }) => node === home);
-      const nodeFix = keepsData(first.spec) ? returnOrRemovalFix(home) : returnFix(home);
+      const nodeFix = keepsData(first.spec) ? returnOrRemovalFix(snapshot, home) : returnFix(home);
       const waitsForData =
         awaitsNode(first, home) &&
         hasDirectories(first) &&

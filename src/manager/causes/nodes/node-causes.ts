@@ -5,30 +5,41 @@ import type { ManagerWarning } from "../../../shared/cluster/nodes/manager-warni
 import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Node } from "../../../shared/cluster/objects.ts";
 import { byReason } from "../../../shared/cluster/ports/port-texts.ts";
+import type { Snapshot } from "../../store/store.ts";
 import { type Cause, cause } from "../cause.ts";
 import { proxyCauses } from "../routes/proxy-causes.ts";
 import { nodeName } from "../words.ts";
 import { causesOfHost } from "./host-causes.ts";
 import { linkCauses, linkFaultOf } from "./link-causes.ts";
 import { unreachableManager } from "./manager-causes.ts";
-import { removalFix } from "./node-removal.ts";
+import { waysWithout } from "./node-removal.ts";
 
 /** The problems do not name the node, because they are shown with it. */
-export function nodeCauses(node: Node): readonly Cause[] {
-  const { status, description, portProblems = [] } = node;
-  const doctor = `Run 'weft doctor' on ${nodeName(node)}`;
-  const about = (kind: Cause["kind"], severity: Cause["severity"], problem: string, fix: string) =>
-    cause({ kind, severity, problem, fix, nodeIDs: [node.id] });
+export function nodeCauses(snapshot: Snapshot, node: Node): readonly Cause[] {
+  const { status } = node;
   const { kind: state } = nodeStateOf(node);
+  if (state === "ready") return reportedCauses(node);
   const severity = state === "unreachable" || state === "Engine away" ? "failing" : "warning";
   const fault = linkFaultOf(node);
-  const absence =
+  const problem =
     state === "never connected"
       ? `it has never connected: the join of ${status.addr} has failed, or is not finished`
       : `its state is ${status.state}${status.message && !fault ? `: ${status.message}` : ""}`;
+  const fix = returnOrRemovalFix(snapshot, node);
+  const absence = cause({ kind: "node-down", severity, problem, fix, nodeIDs: [node.id] });
+  // A fault of the link explains the absence, so it stays first.
+  return reportedCauses(node).toSpliced(fault ? 1 : 0, 0, absence);
+}
+
+/** The causes apart from the node's absence. */
+export function reportedCauses(node: Node): readonly Cause[] {
+  const { description, portProblems = [] } = node;
+  const doctor = `Run 'weft doctor' on ${nodeName(node)}`;
+  const about = (kind: Cause["kind"], severity: Cause["severity"], problem: string, fix: string) =>
+    cause({ kind, severity, problem, fix, nodeIDs: [node.id] });
+  const fault = linkFaultOf(node);
   return [
     ...(fault ? [fault] : []),
-    ...(state === "ready" ? [] : [about("node-down", severity, absence, returnOrRemovalFix(node))]),
     ...unreachableManager(node),
     ...(description?.kernelProblems ?? []).map((problem) =>
       about("node-kernel", "failing", problem, `${doctor}. It names what the kernel lacks.`),
@@ -75,10 +86,10 @@ export function returnFix(node: Node): string {
 }
 
 /** The fix for the node itself, and for a task with data there. A removal gives up that data, so no other cause offers it. */
-export function returnOrRemovalFix(node: Node): string {
+export function returnOrRemovalFix(snapshot: Snapshot, node: Node): string {
   const fix = returnFix(node);
   if (linkFaultOf(node)) return fix;
-  const both = `${fix} ${removalFix(node)}`;
+  const both = `${fix}${waysWithout(snapshot, node)}`;
   const state = nodeStateOf(node);
   switch (state.kind) {
     case "ready":

@@ -6,6 +6,12 @@ import { nounsOf } from "../../../shared/cluster/volumes/copy-records.ts";
 import { onlyCopiesOn } from "../../local-volumes/only-copies.ts";
 import { type Snapshot } from "../../store/store.ts";
 import { nodeName, someOf } from "../words.ts";
+import { restoreOffer } from "./restore-offer.ts";
+
+/** The ways to continue without the node. It begins with a space. A restore comes first, because a removal starts tasks empty. */
+export function waysWithout(snapshot: Snapshot, node: Node): string {
+  return `${restoreOffer(snapshot, onlyCopiesOn(snapshot, node))} ${removalFix(node)}`;
+}
 
 /** The commands have the node's ID, because a host that has joined again has two nodes of one name. */
 export function removalFix({ id, spec, status, volumeClaims = [] }: Node): string {
@@ -25,5 +31,6 @@ export function removalRefusal(snapshot: Snapshot, node: Node): string | undefin
   const services = someOf(copies.map(({ service }) => service));
   const data = nounsOf(copies.map(({ volume }) => volume));
   const name = nodeName(node);
-  return `node ${name} has the only copy of the data of ${services}, in ${data}. Bring the node back, and run ${command("weft", "volume", "move", "--from", name)}. To give that data up, use --force`;
+  const offer = node.status.state === "ready" ? "" : restoreOffer(snapshot, copies);
+  return `node ${name} has the only copy of the data of ${services}, in ${data}. Bring the node back, and run ${command("weft", "volume", "move", "--from", name)}.${offer} To give that data up, use --force`;
 }

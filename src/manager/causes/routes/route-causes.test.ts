@@ -10,6 +10,7 @@ import {
   makeTask,
   type TaskInit,
 } from "../../../shared/cluster/testing/factories.ts";
+import { Replica } from "../../store/replica.ts";
 import { createMemoryStore } from "../../store/testing/memory-store.ts";
 import { diagnoser } from "../diagnosis.ts";
 import { nodeCauses } from "../nodes/node-causes.ts";
@@ -66,7 +67,10 @@ test("equal problems of proxies are one cause, and each node has its own", async
     "on n1, n2: host names are not served: HAProxy is not installed",
     "on n3: port 80/tcp of the proxy: address already in use",
   ]);
-  assert.match(nodeCauses(reporting("n1", { kind: "missing" }))[0]?.fix ?? "", /package haproxy/);
+  assert.match(
+    nodeCauses(Replica.empty(), reporting("n1", { kind: "missing" }))[0]?.fix ?? "",
+    /package haproxy/,
+  );
 });
 
 test("the service that has the proxy's port, or the same name, is named", async () => {

@@ -151,7 +151,7 @@ function explained(
   // Advice that opens another node would start the task without its data.
   const departed = dataNodes
     .filter((node) => nodeStateOf(node).kind === "left")
-    .map((node) => ({ fix: returnOrRemovalFix(node) }));
+    .map((node) => ({ fix: returnOrRemovalFix(subject.snapshot, node) }));
   const atData = refusals.filter(({ node }) => dataNodes.some(({ id }) => id === node.id));
   const nearest = nearestNode(atData.length + departed.length > 0 ? atData : refusals);
   // A partial copy shows where the user wants the task. Each copy of a global service has its own data, and its own exits.

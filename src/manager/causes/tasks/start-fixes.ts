@@ -9,7 +9,7 @@ type Fix = (task: Task, named: string) => Advice | string;
 
 const MISSING_FIXES: Readonly<Record<MissingKind, string>> = {
   image:
-    "Check the image's name and tag. Build it on a manager and deploy it there, or push it to a registry. Use --with-registry-auth if it is private.",
+    "Check the image's name and tag. Build it on a manager and deploy it there, or push it to a registry. If it is private, use docker login, and deploy again. Docker's own commands also need --with-registry-auth.",
   mount:
     "If the source is on a disk or a shared file system, mount that on the node. Otherwise correct the path, or create it on each node that may run the task. A new directory has none of the service's data.",
   command: "Correct the command or the entrypoint. It must exist in the image and be executable.",

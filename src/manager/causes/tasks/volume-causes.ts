@@ -61,7 +61,8 @@ import type { Snapshot } from "../../store/store.ts";
 import { type Cause, cause, ORDINARY_WAIT } from "../cause.ts";
 import { type Advice, advice } from "../commands.ts";
 import { returnOrRemovalFix } from "../nodes/node-causes.ts";
-import { removalFix } from "../nodes/node-removal.ts";
+import { removalFix, waysWithout } from "../nodes/node-removal.ts";
+import { restoreOffer } from "../nodes/restore-offer.ts";
 import { merged, nodeOf, type Subject, type TaskCause } from "../subject.ts";
 import { namesOf, nodeName, slotName, someOf } from "../words.ts";
 import { awaitingFormerFiles, withoutFormerFiles } from "./former-causes.ts";
@@ -131,7 +132,7 @@ function awaitingVolume(snapshot: Snapshot, task: Task, copy: Copy): TaskCause {
   const { volume, place } = copy;
   return waitForData(
     `the task waits for its data: ${nounOf(volume)} is ${lackOn(copy.node, volume)} on ${place.name}`,
-    advice`${diskFix(place.name, volume)}${otherCopyOffers(snapshot, task, [copy])}${wayWithoutData(snapshot, task)}`,
+    advice`${diskFix(place.name, volume)}${otherCopyOffers(snapshot, task, [copy])}${restoreOfferTo(snapshot, task)}${wayWithoutData(snapshot, task)}`,
   );
 }
 
@@ -259,13 +260,19 @@ export function stayFix(snapshot: Snapshot, task: Task, home: Node): Advice {
   const offers = otherCopyOffers(snapshot, task, awaited);
   // The node's removal gives up the data of all its tasks, so it comes last.
   const [ofHome, removal] = [homeFix(snapshot, task, home), ` ${removalFix(home)}`];
-  const back = ofHome.replace(removal, "");
+  const back = ofHome.replace(waysWithout(snapshot, home), "");
+  // A restore writes to a node that is ready, so it does not end this wait.
+  const restore = home.status.state === "ready" ? "" : restoreOfferTo(snapshot, task);
   // A user who has drained the node and copied its files wants to continue with them. A path often has other files on each host.
   const isCopied = awaited.some(
     ({ volume }) => !isBoundPath(volume) && copiesOf(snapshot, volume).some(isUsersCopy),
   );
   const ways = isCopied && isDrainedOrGone(home) ? `${offers} ${back}`.trim() : `${back}${offers}`;
-  return advice`${ways}${wayWithoutData(snapshot, task)}${ofHome === back ? "" : removal}`;
+  return advice`${ways}${restore}${wayWithoutData(snapshot, task)}${ofHome === back ? "" : removal}`;
+}
+
+function restoreOfferTo(snapshot: Snapshot, { serviceAnnotations }: Task): string {
+  return restoreOffer(snapshot, [{ service: serviceAnnotations.name }]);
 }
 
 function homeFix(snapshot: Snapshot, task: Task, home: Node): string {
@@ -275,8 +282,8 @@ function homeFix(snapshot: Snapshot, task: Task, home: Node): string {
       ({ createdAt }) => createdAt >= home.createdAt,
     );
     return again === undefined
-      ? returnOrRemovalFix(home)
-      : `${rejoinFix(task, again)} ${removalFix(home)}`;
+      ? returnOrRemovalFix(snapshot, home)
+      : `${rejoinFix(task, again)}${waysWithout(snapshot, home)}`;
   }
   if (home.spec.availability === "active")
     return `To start the task with its data, ${name} has to have room and meet the constraints.`;

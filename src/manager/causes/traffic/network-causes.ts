@@ -3,7 +3,7 @@ import { onceForEach } from "../../../base/data/memo.ts";
 import { nodeStateOf } from "../../../shared/cluster/nodes/node-state.ts";
 import type { Node } from "../../../shared/cluster/objects.ts";
 import { type Cause, cause } from "../cause.ts";
-import { nodeCauses } from "../nodes/node-causes.ts";
+import { reportedCauses } from "../nodes/node-causes.ts";
 import { concerning, type Subject } from "../subject.ts";
 import { nodeName } from "../words.ts";
 import { isInMesh, portKey } from "./port-causes.ts";
@@ -15,7 +15,7 @@ const SHOWN_MAX = 3;
 const causesByNode = onceForEach((nodes: readonly Node[]) => {
   const ofNodes = new Map<string, readonly Cause[]>();
   for (const node of nodes.filter((each) => nodeStateOf(each).kind === "ready")) {
-    const found = nodeCauses(node)
+    const found = reportedCauses(node)
       .filter(({ kind }) => ["closed-tunnel", "packet-loss", "node-kernel"].includes(kind))
       .map((one) => ({ ...one, problem: `node ${nodeName(node)}: ${one.problem}` }));
     if (found.length > 0) ofNodes.set(node.id, found);

@@ -4,6 +4,7 @@ import { test } from "node:test";
 import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import { eventually, LoopbackCluster, publish } from "../../../daemon/testing/loopback-cluster.ts";
 import { nodeCauses } from "../../causes/nodes/node-causes.ts";
+import { Replica } from "../../store/replica.ts";
 import { heartbeatTiming } from "./heartbeat.ts";
 
 test("a node that never connects becomes down, and its cause names its removal", async () => {
@@ -15,7 +16,7 @@ test("a node that never connects becomes down, and its cause names its removal",
     const node = cluster.store.view().get("node", nodeID);
     return node?.status.state === "down" && node;
   });
-  const [cause, ...others] = nodeCauses(down);
+  const [cause, ...others] = nodeCauses(Replica.empty(), down);
   assert.deepEqual(others, []);
   assert.match(cause?.problem ?? "", /never connected: the join of 127\.0\.0\.1 has failed/);
   assert.ok(cause?.fix.includes(`docker node rm --force ${nodeID}`));

@@ -165,7 +165,7 @@ function nodeOf(node: Node, snapshot: Snapshot, ofSnapshots: readonly Cause[]): 
     ...defined({ Version: node.description?.version }),
     Message: statusMessage(node),
     Causes: [
-      ...nodeCauses(node),
+      ...nodeCauses(snapshot, node),
       ...ofSnapshots.filter(({ nodeIDs }) => nodeIDs.includes(node.id)),
     ].map(encodeCause),
     ...present({ OneOffs: snapshot.tasksOfNode(node.id).flatMap(oneOffOf) }),

@@ -51,7 +51,7 @@ export function whyOf(
   if (diskProblem) own.push({ problem: diskProblem, fix: "" });
   const ofSnapshots = snapshotCauses(snapshot, nowMs);
   const causesOf = (node: Node) => [
-    ...nodeCauses(node),
+    ...nodeCauses(snapshot, node),
     ...ofSnapshots.filter(({ nodeIDs }) => nodeIDs.includes(node.id)),
     ...(node.id === nodeID ? own.map((warning) => managerCause(node, warning)) : []),
   ];
