@@ -86,9 +86,12 @@ export function planRestore(snapshot: Snapshot, request: RestoreRequest): Restor
   const stopped = snapshot.list("service").filter((service) => holds({ copies, spared }, service));
   checkObstacles(snapshot, copies, stopped);
   const names = stopped.map(({ spec }) => spec.name).sort();
+  const mayHaveFiles = [...placed].some(
+    ([match, node]) => hasCopy(node, match.saved.volume) !== false,
+  );
   const lines = [
     `Stop ${names.join(", ")}.`,
-    "Save the present files as a snapshot.",
+    ...(mayHaveFiles ? ["Save the present files as a snapshot."] : []),
     ...matches.map((match) => stepOf(match, placed.get(match))),
     ...leftAlone(snapshot, services, copies, present),
     "Start the services.",

@@ -1,11 +1,16 @@
 /** Plans and transactions of a restore, with the real control loops. */
 
 import assert from "node:assert/strict";
+import { Duplex } from "node:stream";
 import { test } from "node:test";
+import { setImmediate } from "node:timers/promises";
+import { FakeClock } from "../../base/testing/fake-clock.ts";
 import { SNAPSHOTS } from "../../shared/cluster/nodes/node-features.ts";
 import type { Mount, Node } from "../../shared/cluster/objects.ts";
 import { deployStateOf } from "../causes/deploy-state.ts";
 import { diagnoser } from "../causes/diagnosis.ts";
+import { nodeCauses } from "../causes/nodes/node-causes.ts";
+import { removalRefusal } from "../causes/nodes/node-removal.ts";
 import { placedClaims } from "../local-volumes/volume-claims.ts";
 import type { SimulatedCluster } from "../orchestrator/testing/simulated-cluster.ts";
 import {
@@ -18,12 +23,14 @@ import {
   update,
 } from "../orchestrator/testing/volume-clusters.ts";
 import { findNode, findService } from "../store/queries/finders.ts";
-import type { Restore } from "../store/records/snapshot-records.ts";
+import { putSnapshotResults, type Restore } from "../store/records/snapshot-records.ts";
 import { planMove } from "../volume-moves/plan-move.ts";
 import { fileOf, readCatalog, tagsOf } from "./catalog.ts";
 import { copyGroups, inventory } from "./inventory.ts";
 import { planRestore, type RestoreRequest } from "./plan-restore.ts";
+import type { Repository } from "./repository.ts";
 import { beginRestore, changeRestore, finishRestore } from "./restore-writes.ts";
+import { runRestore } from "./run-restore.ts";
 
 const LOG: Mount = { ...DATA, source: "log", target: "/log" };
 
@@ -148,7 +155,7 @@ test("after the loss of a node, the replica's claims move with the end of its ho
   const request = saved(cluster);
   await changeNode(cluster, "n1", ({ status }) => ({ status: { ...status, state: "down" } }));
   const { lines } = planRestore(cluster.store.view(), request);
-  assert.equal(lines[2], "Write volume data (1 KiB) to n2, and give up the lost copy on n1.");
+  assert.equal(lines[1], "Write volume data (1 KiB) to n2, and give up the lost copy on n1.");
   const restore = await begin(cluster, request);
   await listVolumes(cluster, { n2: ["data", "log"] });
   assert.deepEqual(cluster.store.view().tasksOfNode("n2"), []);
@@ -172,4 +179,69 @@ test("a manager of an earlier version refuses a restore, because it would lift t
     ...(description && { description: { ...description, features: [] } }),
   }));
   assert.throws(() => planRestore(cluster.store.view(), saved(cluster)), /n2 needs Weft 0.10.0/);
+});
+
+test("after the loss of a node, each advice names the restore once, before the ways that lose the data", async () => {
+  await using cluster = await withDatabase();
+  await changeNode(cluster, "n1", ({ status }) => ({ status: { ...status, state: "down" } }));
+  const texts = () => {
+    const view = cluster.store.view();
+    const [node, { causes }] = [findNode(view, "n1"), diagnoser(view, 0)(findService(view, "db"))];
+    return [causes[0]?.fix, nodeCauses(view, node)[0]?.fix, removalRefusal(view, node)];
+  };
+  assert.doesNotMatch(texts().join(), /snapshot/);
+  await cluster.store.update((tx) => putSnapshotResults(tx, { completeAtMs: 1 }));
+  for (const text of texts()) {
+    const [before, after, ...more] = (text ?? "").split("'weft snapshot restore db'");
+    assert.doesNotMatch(before ?? "", /forget|--force/);
+    assert.match(after ?? "", /--force/, text);
+    assert.deepEqual(more, []);
+  }
+});
+
+test("the volumes of a removed service are listed as left out", async () => {
+  await using cluster = await withDatabase();
+  await cluster.store.update((tx) => tx.delete("service", findService(tx, "db").id));
+  await cluster.settle();
+  const listed = inventory(cluster.store.view()).map((it) => `${it.volume} ${it.treatment}`);
+  assert.deepEqual([listed, copyGroups(cluster.store.view())], [["data unused", "log unused"], []]);
+});
+
+test("a service is changing during its restore, and has no problem", async () => {
+  await using cluster = await withDatabase();
+  await begin(cluster, saved(cluster));
+  const view = cluster.store.view();
+  const { condition, summary, causes } = diagnoser(view, 0)(findService(view, "db"));
+  assert.deepEqual([condition, causes], ["updating", []]);
+  assert.equal(summary, "it waits for the restore of 4f2a91c7, which is stopping the services");
+});
+
+test("a restore saves and writes its volumes side by side, and fails only after all have ended", async () => {
+  await using cluster = await withDatabase();
+  const request = saved(cluster);
+  const restore = await begin(cluster, request);
+  const events: string[] = [];
+  const restic = async (name: string, turns: number) => {
+    events.push(name);
+    for (let turn = 0; turn < turns; turn++) await setImmediate();
+    events.push("end");
+  };
+  const repository = {
+    list: async () => [request.saved],
+    unlock: async () => {},
+    upload: () => ({ save: () => restic("save", 10) }),
+    async read({ resticID }: { resticID: string }) {
+      await restic("read", resticID === "data" ? 10 : 20);
+      throw new Error(`${resticID} is damaged`);
+    },
+  } as unknown as Repository;
+  const reachFiles = () => {
+    const connection = new Duplex({ read() {}, write: (_chunk, _encoding, done) => done() });
+    connection.push('{"sizes":[1024]}\n');
+    return connection;
+  };
+  const { signal } = new AbortController();
+  const job = { store: cluster.store, clock: new FakeClock(), repository, reachFiles, signal };
+  await assert.rejects(runRestore(job, restore), /data is damaged/);
+  assert.equal(events.join(" "), "save save end end read read end end");
 });

@@ -1,9 +1,10 @@
 /** Carries out a restore. Each step may be repeated, so the next leader begins at the first one. */
 import { delay } from "../../base/clock.ts";
 import { ConflictError } from "../../base/errors.ts";
+import { sideBySide } from "../../base/side-by-side.ts";
 import { isTaskStateAtLeast, type Task, type VolumePlace } from "../../shared/cluster/objects.ts";
 import { hasEnded, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
-import { nounOf } from "../../shared/cluster/volumes/copy-records.ts";
+import { isBoundPath, nounOf } from "../../shared/cluster/volumes/copy-records.ts";
 import { hasCopy } from "../../shared/cluster/volumes/local-volumes.ts";
 import { filesAnswer } from "../../shared/protocol/volume-files.ts";
 import { slotName } from "../causes/words.ts";
@@ -21,6 +22,8 @@ const STOP_MS_MAX = 15 * 60_000;
 /** The time after which the services are released, also if a node has not reported its new files. */
 const REPORT_MS_MAX = 30_000;
 const LOOK_MS = 200;
+/** The number of restics at a time. Further volumes wait. A node still serves one request at a time. */
+const RESTICS_MAX = 4;
 
 export async function runRestore(job: Job, restore: Restore): Promise<void> {
   const { store } = job;
@@ -45,10 +48,14 @@ export async function runRestore(job: Job, restore: Restore): Promise<void> {
       savedAs: [...it.savedAs, ...savedAs],
     })),
   );
-  for (const copy of copies) {
-    await enter(`writing ${nounOf(copy.volume)} on ${placeOf(job, copy).name}`);
-    await patiently(job, () => write(job, copy));
-  }
+  // One bound path may contain another one, so those of a node keep their order.
+  const rows = Map.groupBy(copies, (copy) => (isBoundPath(copy.volume) ? copy.nodeID : copy));
+  await sideBySide(rows.values(), RESTICS_MAX, async (row) => {
+    for (const copy of row) {
+      await enter(`writing ${nounOf(copy.volume)} on ${placeOf(job, copy).name}`);
+      await patiently(job, () => write(job, copy));
+    }
+  });
   // With the policy `leave`, a task would start elsewhere while its copy seems to be missing.
   await waitFor(job, REPORT_MS_MAX, (snapshot) =>
     copies.every(({ volume, nodeID }) => hasCopy(findNode(snapshot, nodeID), volume) === true),
@@ -85,10 +92,9 @@ async function savePresent(job: Job, copies: readonly RestoredCopy[]): Promise<r
   if (filled.length === 0) return [];
   await job.repository.unlock();
   const expected = filled.map(({ file }) => file);
-  for (const archive of filled)
-    await patiently(job, () =>
-      saveDirectly(job, head, { ...archive, expected }, { isLive: false }),
-    );
+  await sideBySide(filled, RESTICS_MAX, (archive) =>
+    patiently(job, () => saveDirectly(job, head, { ...archive, expected }, { isLive: false })),
+  );
   return [head.id];
 }
 
