@@ -43,6 +43,8 @@ const STILL_JOINING =
   "Timeout was reached before node joined. The attempt to join the swarm will continue in the background. " +
   'Use the "docker info" command to see the current swarm status of your node.';
 
+/** The time that a leaving worker waits for its first session. Then it leaves without telling a manager. */
+const LEAVE_SESSION_MS_MAX = 5_000;
 /** The time that a join waits for the store of a new manager. Then the node joins in the background. */
 const MANAGER_READY_MS_MAX = 60_000;
 const MANAGER_READY_POLL_MS = 25;
@@ -215,6 +217,9 @@ export class NodeLife implements Startable {
         throw new UnavailableError(file.read() === undefined ? NO_MEMBER : HALTED_MEMBER);
       if (running.isLocked && !force) throw new UnavailableError(LEAVING_LOCKED);
       if (running.manager !== undefined && !force) throw new UnavailableError(LAST_MANAGER);
+      // A worker that has just started, as after its demotion, has no session yet in which it could report this.
+      if (running.manager === undefined && !running.isLocked)
+        await running.member.connected(LEAVE_SESSION_MS_MAX);
       await releaseManager(running).catch((error: unknown) =>
         this.#components.log.warn("the other managers do not know that this one leaves", { error }),
       );

@@ -1,6 +1,7 @@
 /** The simulated daemon has to stop as the real one does, which `test/e2e/slow/host-failures.test.ts` tests. */
 import assert from "node:assert/strict";
 import { DEFAULT_STOP_GRACE_MS } from "../../../../src/shared/cluster/services/service-defaults.ts";
+import { STATUS_MESSAGES } from "../../../../src/shared/cluster/stored-texts.ts";
 import { create } from "../operations/services.ts";
 import { webSpec } from "../operations/specs.ts";
 import { scenario } from "../scenario.ts";
@@ -33,5 +34,22 @@ scenario(
     const { tasks } = node.weft?.life.running?.member.agent.facts.now ?? assert.fail();
     assert.equal(tasks.get(program.config.taskID)?.status.state, "failed");
     await converge();
+  },
+);
+
+scenario(
+  "a worker that leaves just after its daemon's start is down at once",
+  { nodes: 2, managers: 1 },
+  async ({ cluster, converge }) => {
+    await converge();
+    const [, node = assert.fail()] = cluster.nodes;
+    const { nodeID } = node;
+    await node.stopDaemon();
+    node.startDaemon();
+    while (node.weft?.life.running === undefined) await cluster.world.sleep(1);
+    assert.ok(!node.weft.life.running.member.hasSession);
+    await node.weft.life.leave(false);
+    const { state, message } = cluster.objects?.get("node", nodeID)?.status ?? assert.fail();
+    assert.deepEqual([state, message], ["down", STATUS_MESSAGES.left]);
   },
 );
